@@ -43,6 +43,8 @@ pub(crate) struct GrantedLocks {
     pub is_single_statement: bool,
     /// How many keys foreign key checks have asked to lock, counting repetitions.
     pub references: usize,
+    /// See [`crate::Transaction::require_parent_locks`].
+    pub requires_parent_locks: bool,
     /// The keys of the announcements that have not been retracted.
     pub announced: BTreeSet<Bytes>,
     /// A value could not be announced since the last spill.

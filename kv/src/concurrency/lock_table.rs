@@ -163,8 +163,14 @@ impl LockTable {
     fn acquire(&self, key: &Bytes, txn: &TxnMeta, holding: Holding, now: Timestamp) {
         let mut inner = self.inner.lock();
         inner.expand(key, key, |_| true);
-        if holding.is_replicated() || inner.count_held(txn.id) < UNREPLICATED_LOCKS_MAX || inner.locks.contains_key(key)
-        {
+        let held_max = match holding.replicated {
+            _ if holding.intent => usize::MAX,
+            LockStrength::None => UNREPLICATED_LOCKS_MAX,
+            // A load may lock any number of parents. A conflicting request discovers those locks in the engine.
+            LockStrength::KeyShare => KEPT_BESIDE_INTENTS,
+            _ => usize::MAX,
+        };
+        if inner.count_held(txn.id) < held_max || inner.locks.contains_key(key) {
             let rivals = rivals_in(inner.hold(key, txn, holding, now), txn.id, holding);
             assert!(rivals.is_empty(), "lock_exclusive: {} holds the key that {} locks", rivals[0], txn.id);
         }

@@ -119,7 +119,14 @@ fn a_deletion_between_many_parents_fails_no_commit() {
 /// Shortcuts are selected for a whole process, so this runs the two tests above in another one.
 #[test]
 fn forced_thresholds_change_no_outcome() {
-    let forced = ["condensed-checks", "condensed-spans", "unannounced-values", "untracked-locks", "late-child-locks"];
+    let forced = [
+        "condensed-checks",
+        "condensed-spans",
+        "unannounced-values",
+        "untracked-locks",
+        "late-child-locks",
+        "replicated-parent-locks",
+    ];
     let output = std::process::Command::new(std::env::current_exe().expect("the test program has a path"))
         .args(["lock_pairs::statements_on_several_rows", "lock_pairs::a_deletion_between_many_parents"])
         .env("MERIDIAN_SHORTCUTS", forced.map(|name| format!("{name}=forced")).join(","))
@@ -128,6 +135,29 @@ fn forced_thresholds_change_no_outcome() {
 
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(report.contains("ok. 2 passed"), "{report}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_cascade_waits_for_the_last_children_of_a_load() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        let tables = "CREATE TABLE owners (id int PRIMARY KEY, code int UNIQUE);
+            INSERT INTO owners SELECT n, n FROM generate_series(1, 35000) n;
+            CREATE TABLE pets (id int REFERENCES owners ON DELETE CASCADE, code int REFERENCES owners (code) ON DELETE SET NULL)";
+        run(&mut one, tables).await.expect("created");
+
+        for (column, last) in [("id", 35_000), ("code", 34_999)] {
+            let load = format!("BEGIN; INSERT INTO pets ({column}) SELECT generate_series(1, {last})");
+            run(&mut one, &load).await.expect("loaded");
+
+            let delete = format!("BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM owners WHERE id = {last}; COMMIT");
+            let mut waiting = pin!(outcome(&mut other, &delete));
+            timeout(PATIENCE, &mut waiting).await.expect_err("the load has locked the parent");
+            assert_eq!(tokio::join!(outcome(&mut one, "COMMIT"), waiting), ("ok".into(), "ok".into()));
+            let highest = outcome(&mut one, &format!("SELECT max({column})::text FROM pets")).await;
+            assert_eq!(highest, (last - 1).to_string());
+        }
+    });
 }
 
 #[test]

@@ -54,6 +54,8 @@ shortcuts! {
     UnannouncedValues = "unannounced-values",
     /// A statement with many row locks ends by writing intents, and its locks are not tracked.
     UntrackedLocks = "untracked-locks",
+    /// A transaction with many references under referential actions takes replicated locks on their parents.
+    ReplicatedParentLocks = "replicated-parent-locks",
     /// A large cascade locks its later rows only when it changes them.
     LateChildLocks = "late-child-locks",
     /// Intents and locks are released by several requests.

@@ -298,6 +298,9 @@ impl<'c> KeyEvents<'c> {
                 let stored = key.stored_key(self.running, &values)?;
                 let order = EventOrder { number: pending.next_number(), constraint: subject.constraint };
                 self.running.log_check(key.table, subject.constraint, Check::Reference, &values);
+                if key.has_actions() {
+                    self.running.transaction.require_parent_locks();
+                }
                 pending.look_up_later(Reference { subject, order, stored, values });
             }
         }

@@ -235,8 +235,7 @@ async fn foreign_key_holds(
     // On either side, a violation is a child without a parent.
     let Some(at) = key.first_violated(running, Check::Reference, keys).await? else { return Ok(true) };
     let error = key.violation(running.functions(), check, keys[at]);
-    let may_act = key.descriptor.on_delete.writes() || key.descriptor.on_update.writes();
-    if (check == Check::Removal && may_act) || error.retry_after_change().is_some() {
+    if (check == Check::Removal && key.has_actions()) || error.retry_after_change().is_some() {
         return Ok(false);
     }
     Err(error)

@@ -9,16 +9,18 @@
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{Isolation, LockStrength};
+use shortcuts::Shortcut;
 
 use super::RowKeys;
 use crate::checks::CheckKind;
 use crate::read_cache::CachedRead;
 use crate::spans::point;
 use crate::transaction::State;
-use crate::{Error, GetOptions, ReadKind, Transaction};
+use crate::{Error, GetOptions, ReadKind, Transaction, WaitPolicy};
 
-/// A serializable transaction that has locked so many parents is a bulk load, and relies on its verified reads alone.
-const SERIALIZABLE_REFERENCES_MAX: usize = 32_768;
+/// A transaction that has locked so many parents is a bulk load. If it requires further locks, they are replicated and so
+/// need no memory. Otherwise a serializable one relies on its verified reads alone.
+const BULK_REFERENCES: usize = 32_768;
 
 /// The values of keys, and the oldest timestamp at which one was read.
 type Values = (Vec<Option<Bytes>>, Timestamp);
@@ -31,6 +33,12 @@ enum KeyKind {
 }
 
 impl Transaction {
+    /// From now on, locks every parent, however many there are. A referential action needs that: its commit can find a
+    /// child that took no lock, but can no longer change it.
+    pub fn require_parent_locks(&self) {
+        self.state.lock().granted.requires_parent_locks = true;
+    }
+
     /// Reads stored keys as [`ReadKind::Existence`].
     pub(in crate::transaction) async fn get_parents(
         &self,
@@ -74,12 +82,22 @@ impl Transaction {
 
     /// A key share lock tolerates versions above its read, so a row that seems missing may have been inserted since.
     async fn lock_rows(&self, rows: &[&Bytes], options: GetOptions) -> Result<Values, Error> {
-        let (values, read_at) = self.get_batch(rows, options, false).await?;
+        let (values, read_at) = self.read_locked(rows, options).await?;
         if self.isolation() == Isolation::Serializable || !values.contains(&None) || !self.has_observed_after(read_at) {
             return Ok((values, read_at));
         }
 
         self.commit_not_before(self.gateway.hlc.now()?);
+        self.read_locked(rows, options).await
+    }
+
+    /// Reads rows under key share locks.
+    async fn read_locked(&self, rows: &[&Bytes], mut options: GetOptions) -> Result<Values, Error> {
+        if self.state.lock().needs_replicated_locks(rows) {
+            let keys = Vec::from_iter(rows.iter().copied().cloned());
+            Box::pin(self.lock(&keys, LockStrength::KeyShare, WaitPolicy::Wait)).await?;
+            options.lock = LockStrength::None;
+        }
         self.get_batch(rows, options, false).await
     }
 
@@ -102,7 +120,7 @@ impl Transaction {
             }
 
             let row_read = GetOptions { lock: LockStrength::KeyShare, ..read(row_kind) };
-            self.get_batch(&Vec::from_iter(&rows), row_read, false).await?;
+            self.read_locked(&Vec::from_iter(&rows), row_read).await?;
             if !self.has_observed_after(read_at) {
                 break (values, read_at);
             }
@@ -126,6 +144,12 @@ impl Transaction {
 }
 
 impl State {
+    fn needs_replicated_locks(&self, parents: &[&Bytes]) -> bool {
+        self.granted.requires_parent_locks
+            && !parents.iter().all(|row| self.granted.has(row, LockStrength::KeyShare))
+            && Shortcut::ReplicatedParentLocks.is_taken_at(self.granted.references, BULK_REFERENCES)
+    }
+
     /// Caches found keys that need no lock of their own, so that the next check of them needs no request.
     fn cache_parents(&mut self, keys: &[&Bytes], (values, read_at): &Values) {
         for (key, value) in keys.iter().zip(values).filter(|(_, value)| value.is_some()) {
@@ -138,8 +162,9 @@ impl State {
 
     /// Adds the lock that the kind of a read needs.
     pub(in crate::transaction) fn with_implied_lock(&self, mut options: GetOptions) -> GetOptions {
-        let is_load = self.is_serializable() && self.granted.references >= SERIALIZABLE_REFERENCES_MAX;
-        if options.kind == ReadKind::Existence && !is_load && !self.is_leaf {
+        let skips_locks =
+            self.is_serializable() && !self.granted.requires_parent_locks && self.granted.references >= BULK_REFERENCES;
+        if options.kind == ReadKind::Existence && !skips_locks && !self.is_leaf {
             options.lock = options.lock.max(LockStrength::KeyShare);
         }
         options

@@ -190,6 +190,11 @@ impl<'c> ForeignKey<'c> {
         Ok(overflow.is_none().then(|| running.deferred.referrers.register(self.descriptor.id, referrers)))
     }
 
+    /// Whether deleting or updating a parent changes its children.
+    pub(in crate::dml) fn has_actions(&self) -> bool {
+        self.descriptor.on_delete.writes() || self.descriptor.on_update.writes()
+    }
+
     /// Whether an index of the referencing table begins with all of the key's columns.
     pub(in crate::dml) fn is_indexed(&self) -> bool {
         let (_, places) = self.best_index();
