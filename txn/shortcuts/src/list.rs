@@ -56,6 +56,8 @@ shortcuts! {
     UntrackedLocks = "untracked-locks",
     /// A transaction with many references under referential actions takes replicated locks on their parents.
     ReplicatedParentLocks = "replicated-parent-locks",
+    /// A serializable statement locks a unique value in other regions while it searches them.
+    EarlyRivalLocks = "early-rival-locks",
     /// A large cascade locks its later rows only when it changes them.
     LateChildLocks = "late-child-locks",
     /// Intents and locks are released by several requests.

@@ -71,7 +71,7 @@ impl Transaction {
             return None;
         }
         keys.retain(|key| !state.buffer.contains(key));
-        rivals.retain(|rival| !state.buffer.contains(&rival.key) && !state.is_known_absent(&rival.key));
+        rivals.retain(|rival| !state.buffer.contains(&rival.key) && !state.is_known_absent(rival));
         if rivals.is_empty() && keys.iter().all(|key| state.cache.get(key).is_some()) {
             return None;
         }

@@ -11,7 +11,7 @@ use clock::Timestamp;
 use kv_types::api::{AcquireLock, Get, KvError, LockStrength, ReleaseLocks, Request, RequestKind, SequenceSpan};
 
 use super::refresh::Attempts;
-use super::{State, Transaction};
+use super::{GetOptions, State, Transaction};
 use crate::Error;
 use crate::spans::point;
 
@@ -115,12 +115,26 @@ impl Transaction {
         let lock = LockStrength::Exclusive;
         let mut keys = keys.to_vec();
         keys.retain(|key| self.local_table_of(key).is_none() && !self.state.lock().is_exclusive(key));
+        if !self.try_lock(&keys, lock.into()).await? {
+            return Ok(false);
+        }
+
+        let mut state = self.state.lock();
+        state.note_granted(lock, &keys);
+        keys.iter().for_each(|key| state.cache.note_lock(key, lock));
+        Ok(true)
+    }
+
+    /// Takes unreplicated locks or claims, unless that means waiting. Returns whether it took all.
+    pub(super) async fn try_lock(&self, keys: &[Bytes], options: GetOptions) -> Result<bool, Error> {
+        let GetOptions { lock, is_claim, .. } = options;
         if keys.is_empty() {
             return Ok(true);
         }
 
         let (mut header, _) = self.open(lock, || keys.iter().cloned().map(point).collect())?;
         header.no_wait = true;
+        header.claims = is_claim;
         let gets =
             keys.iter().map(|key| RequestKind::Get(Get { key: key.clone(), lock: lock as i32 }).into()).collect();
         self.state.lock().lock_requests_open += 1;
@@ -132,8 +146,6 @@ impl Transaction {
         state.lock_requests_open -= 1;
         state.absorb(&response);
         super::merge_ranges(&mut state.lock_ranges, &response.ranges);
-        state.note_granted(lock, &keys);
-        keys.iter().for_each(|key| state.cache.note_lock(key, lock));
         Ok(true)
     }
 

@@ -13,6 +13,8 @@
 //!
 //! Any two meet on the earlier of their keys. If each locked all keys, simultaneous inserters would always deadlock.
 
+mod early;
+
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -60,7 +62,7 @@ impl Transaction {
         let mut unread = Vec::new();
         for (at, rival) in rivals.iter().enumerate() {
             self.flush_bulk_before_reading(&rival.key, None).await?;
-            if !self.state.lock().is_known_absent(&rival.key) {
+            if !self.state.lock().is_known_absent(rival) {
                 unread.push(at);
             }
         }
@@ -125,8 +127,8 @@ impl Transaction {
                 state.note_vacant_lock(&rival.key);
             }
             // Only a key that the statement has read before is likely to be checked again.
-            if let Some(read) = state.cache.get(&rival.key).filter(|_| state.spills == spills).cloned() {
-                state.cache.insert(rival.key.clone(), CachedRead { is_probed: true, ..read });
+            if state.spills == spills {
+                state.note_probed(&rival.key);
             }
         }
         Ok(found)
@@ -205,10 +207,12 @@ impl Transaction {
 }
 
 impl State {
-    /// Whether the statement has found a key absent, by a read that is verified at the commit.
-    pub(super) fn is_known_absent(&self, key: &Bytes) -> bool {
-        self.cache.get(key).is_some_and(|read| match self.is_serializable() {
-            true => read.value.is_none() && read.read_at == self.meta.read_timestamp,
+    /// Whether the statement has found a rival absent, by a read that is verified at the commit, and has taken its turn.
+    pub(super) fn is_known_absent(&self, rival: &Rival) -> bool {
+        self.cache.get(&rival.key).is_some_and(|read| match self.is_serializable() {
+            true => {
+                read.value.is_none() && read.read_at == self.meta.read_timestamp && (read.is_probed || !rival.precedes)
+            }
             false => read.is_probed,
         })
     }
@@ -219,6 +223,12 @@ impl State {
         self.next_sequence();
         self.anchor_for_check();
         (!self.is_serializable() && self.intents.is_empty()) || self.vacant_locks.len() + rivals <= VACANT_LOCKS_MAX
+    }
+
+    fn note_probed(&mut self, key: &Bytes) {
+        if let Some(read) = self.cache.get(key).cloned() {
+            self.cache.insert(key.clone(), CachedRead { is_probed: true, ..read });
+        }
     }
 
     pub(super) fn note_vacant_lock(&mut self, key: &Bytes) {

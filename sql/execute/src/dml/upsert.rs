@@ -6,6 +6,7 @@ mod regions;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::{OptionFuture, join};
 use sql_bind::dml::BoundConflict;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
@@ -207,28 +208,21 @@ impl OnConflict {
         for index in self.unique_indexes().filter(|index| self.is_arbiter(index)) {
             let (places, mut keys): (Vec<_>, Vec<_>) =
                 (0..rows.len()).filter(|at| is_new[*at]).filter_map(|at| Some((at, key_in(index, at)?))).unzip();
+            let mut needless_locks = Vec::new();
             if let Some(regions) = regions.as_ref().filter(|_| rules.checks_other_regions(index)) {
                 if !std::mem::replace(&mut has_searched, true) {
-                    Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
+                    needless_locks = Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
                 }
                 for key in &mut keys {
                     *key = Box::pin(regions.locate(index, key.clone())).await?;
                 }
             }
 
-            let mut conflicting = Vec::new();
-            for (at, entry) in places.into_iter().zip(transaction.prefetch(&keys, self.key_read(index)).await?) {
+            let release = (!needless_locks.is_empty()).then(|| Box::pin(transaction.release_unwritten(needless_locks)));
+            let (_, entries) =
+                join(OptionFuture::from(release), self.prefetch_conflicts(transaction, index, &keys)).await;
+            for (at, entry) in places.into_iter().zip(entries?) {
                 is_new[at] = entry.is_none();
-                let secondary = entry.filter(|_| index.id != self.table.primary.id);
-                conflicting.extend(secondary.map(|entry| row_key_of_entry(&self.table, &entry)));
-            }
-            transaction.prefetch(&conflicting, self.row_read()).await?;
-            if self.update.is_none()
-                && !conflicting.is_empty()
-                && transaction.has_observed_after(transaction.read_timestamp())
-            {
-                // One of those rows may have given its key up.
-                Box::pin(transaction.wait_for_writers(&keys, ReadKind::Snapshot)).await?;
             }
         }
 
@@ -247,13 +241,35 @@ impl OnConflict {
 
         if let Some(regions) = &regions {
             if !has_searched && rows.len() > 1 {
-                Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
+                let needless_locks = Box::pin(regions.prefetch(selected(rows, &is_new))).await?;
+                Box::pin(transaction.release_unwritten(needless_locks)).await;
             }
             if has_searched || rows.len() > 1 {
                 Box::pin(regions.reserve(selected(rows, &is_new))).await?;
             }
         }
         Ok(())
+    }
+
+    /// Reads keys of an arbiter, and the rows that have them. Returns the values of the first keys.
+    async fn prefetch_conflicts(
+        &self,
+        transaction: &Transaction,
+        index: &IndexDescriptor,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, SqlError> {
+        let entries = transaction.prefetch(keys, self.key_read(index)).await?;
+        if index.id == self.table.primary.id {
+            return Ok(entries);
+        }
+
+        let rows = Vec::from_iter(entries.iter().flatten().map(|entry| row_key_of_entry(&self.table, entry)));
+        transaction.prefetch(&rows, self.row_read()).await?;
+        if self.update.is_none() && !rows.is_empty() && transaction.has_observed_after(transaction.read_timestamp()) {
+            // One of those rows may have given its key up.
+            Box::pin(transaction.wait_for_writers(keys, ReadKind::Snapshot)).await?;
+        }
+        Ok(entries)
     }
 
     /// The row that stands in the way of a new one, as far as ON CONFLICT cares.

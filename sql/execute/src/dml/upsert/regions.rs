@@ -5,7 +5,9 @@
 //!                                                          └─ absent ─▶ lock the row's key, and check its rivals
 //! ```
 //!
-//! Locking before the value is found would deadlock with those who hold its row and search other regions.
+//! Waiting for locks before the value is found would deadlock with those who hold its row and search other regions.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sql_catalog::IndexDescriptor;
@@ -26,11 +28,14 @@ pub(super) struct RegionalConflicts<'a> {
 }
 
 impl RegionalConflicts<'_> {
-    /// Reads what [`Self::locate`] and the inserts will need, with one round trip to the other regions.
-    pub async fn prefetch(&self, rows: Vec<&Row>) -> Result<(), SqlError> {
+    /// Reads what [`Self::locate`] and the inserts will need, with one round trip to the other regions. Returns the keys
+    /// that it has locked for rows that turn out to conflict.
+    pub async fn prefetch(&self, rows: Vec<&Row>) -> Result<Vec<Bytes>, SqlError> {
         let indexes =
             Vec::from_iter(self.clause.unique_indexes().filter(|index| self.rules.checks_other_regions(index)));
-        let Some(first) = indexes.iter().min_by_key(|index| !self.clause.is_arbiter(index)) else { return Ok(()) };
+        let Some(first) = indexes.iter().min_by_key(|index| !self.clause.is_arbiter(index)) else {
+            return Ok(Vec::new());
+        };
 
         let (places, keys): (Vec<usize>, Vec<Bytes>) =
             rows.iter().enumerate().filter_map(|(at, row)| Some((at, self.keys(first, row)?.0))).unzip();
@@ -38,14 +43,23 @@ impl RegionalConflicts<'_> {
         let values = self.transaction.prefetch(&keys, LockStrength::None).await?;
         places.into_iter().zip(values).for_each(|(at, value)| is_found[at] = value.is_some());
 
-        let mut keys = Vec::new();
+        let (mut keys, mut keys_by_row) = (Vec::<Bytes>::new(), Vec::new());
+        let (mut preceding, mut proposed) = (Vec::<Bytes>::new(), BTreeSet::<Bytes>::new());
         for (row, _) in rows.iter().zip(is_found).filter(|(_, is_found)| !is_found) {
+            let start = keys.len();
             for (own, rivals) in indexes.iter().filter_map(|index| self.keys(index, row)) {
+                proposed.insert(own.clone());
+                preceding.extend(rivals.iter().filter(|rival| rival.precedes).map(|rival| rival.key.clone()));
                 keys.extend(rivals.into_iter().map(|rival| rival.key).chain([own]));
             }
+            keys_by_row.push(start..keys.len());
         }
-        self.transaction.prefetch(&keys, LockStrength::None).await?;
-        Ok(())
+        let (values, mut locked) = self.transaction.prefetch_rivals(&keys, &preceding).await?;
+
+        keys_by_row.retain(|places| values.iter().take(places.end).skip(places.start).any(Option::is_some));
+        let conflicting = BTreeSet::<&Bytes>::from_iter(keys_by_row.into_iter().flat_map(|places| &keys[places]));
+        locked.retain(|key| conflicting.contains(key) && !proposed.contains(key));
+        Ok(locked)
     }
 
     /// The key at which the value of a proposed row's unique `key` exists; `key` itself if it does not.
@@ -61,10 +75,6 @@ impl RegionalConflicts<'_> {
 
     /// Checks the rivals of rows without a conflict at the snapshot. Restarts the statement if one has been inserted since.
     pub async fn reserve(&self, rows: Vec<&Row>) -> Result<(), SqlError> {
-        if self.transaction.isolation() == Isolation::Serializable {
-            return Ok(());
-        }
-
         // The arbiters' rivals come first.
         let (mut locked, mut rivals, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for index in self.clause.unique_indexes() {
@@ -74,7 +84,9 @@ impl RegionalConflicts<'_> {
             }
         }
         let all = Vec::from_iter(rivals.iter().chain(&others));
-        if !self.transaction.find_rivals(&all).await?[..rivals.len()].contains(&true) {
+        let is_taken = self.transaction.find_rivals(&all).await?[..rivals.len()].contains(&true);
+        // A serializable check reads the snapshot, and restarts the statement by itself.
+        if !is_taken || self.transaction.isolation() == Isolation::Serializable {
             return Ok(());
         }
 

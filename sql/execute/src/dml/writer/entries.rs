@@ -7,7 +7,7 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::{GetOptions, LockStrength, Rival, Transaction};
+use txn::{GetOptions, Rival, Transaction};
 
 use crate::Running;
 use crate::codec::{Entry, check_indexable, index_entries, row_entry};
@@ -124,7 +124,8 @@ impl<'r> Entries<'r> {
 
         let rivals = Vec::from_iter(self.rivals());
         let keys = Vec::from_iter(rivals.iter().map(|rival| rival.key.clone()));
-        transaction.prefetch(&keys, LockStrength::None).await?;
+        let preceding = Vec::from_iter(rivals.iter().filter(|rival| rival.precedes).map(|rival| rival.key.clone()));
+        Box::pin(transaction.prefetch_rivals(&keys, &preceding)).await?;
         Ok(transaction.find_rivals(&rivals).await.map(drop)?)
     }
 
