@@ -317,7 +317,7 @@ fn a_commit_checks_whole_tables_if_its_keys_exceed_the_disk_limit() {
 
         let writes = "BEGIN ISOLATION LEVEL READ COMMITTED;
             INSERT INTO uses SELECT word FROM words, generate_series(1, 40); DELETE FROM p WHERE id = 1";
-        for (parent, expected) in [(3, "ok"), (1, "40001")] {
+        for (parent, expected) in [(3, "ok"), (1, "23503")] {
             run(&mut one, statements["reset"]).await.expect("reset");
             run(&mut one, writes).await.expect("written");
             run(&mut other, &format!("INSERT INTO kept VALUES ({parent})")).await.expect("inserted");

@@ -84,11 +84,7 @@ impl CommitChecks {
             }
         }
 
-        match self.tables_hold(&running, without_keys).boxed().await {
-            // The row may be an old one that the constraint never covered.
-            Err(error) if is_violation(&error) => Ok(false),
-            outcome => outcome,
-        }
+        self.tables_hold(&running, without_keys).boxed().await
     }
 
     /// Checks all rows for the subjects at these positions of the log.
@@ -108,7 +104,11 @@ impl CommitChecks {
             let mut rest = Some(scan_of(table, subject));
             while let Some(request) = rest {
                 let page = running.transaction.scan(&request).await?;
-                if !self.rows_hold(running, subject, &page.rows).boxed().await? {
+                let holds = match self.rows_hold(running, subject, &page.rows).boxed().await {
+                    Err(error) if is_violation(&error) && !is_conclusive(&running.catalog, table, subject) => false,
+                    outcome => outcome?,
+                };
+                if !holds {
                     return Ok(false);
                 }
                 rest = page.resume.map(|span| request.resumed(span));
@@ -181,6 +181,16 @@ impl Recheck for CommitChecks {
 
 async fn check_index(running: &Running, subject: Subject, keys: &[&Row]) -> Result<(), SqlError> {
     first_conflict(running, subject, keys, false).await?.map_or(Ok(()), |(_, error)| Err(error))
+}
+
+/// Whether a violation in any row is the transaction's outcome. It is not if the row may be older than the constraint, or
+/// if an action would have changed it.
+fn is_conclusive(catalog: &Catalog, table: &Table, subject: Subject) -> bool {
+    if subject.check == Check::Exclusion {
+        return table.all_indexes().any(|index| index.id == subject.constraint && !index.is_invalid);
+    }
+    let key = ForeignKey::of(catalog, subject.table, subject.constraint);
+    key.is_some_and(|key| !key.descriptor.not_valid && !key.has_actions())
 }
 
 /// The rows that a constraint applies to. During a rewrite, it may belong to the table's new form.
