@@ -26,17 +26,19 @@ pub struct Users {
     pub is_in_referential_action: bool,
     /// A security-restricted operation is running, whose code must leave no state behind in the session.
     pub is_restricted: bool,
+    /// Which of those two began last.
+    pub innermost_restriction: Restriction,
 }
 
-impl Users {
-    /// The users while a foreign key's action changes a table of this owner.
-    #[must_use]
-    pub fn for_referential_action(&self, owner: User) -> Users {
-        Users { definer: Some(owner), is_in_referential_action: true, ..self.clone() }
-    }
-
-    /// The current user, if a foreign key's action is running.
-    pub fn referential_owner(&self) -> Option<&User> {
-        self.definer.as_ref().filter(|_| self.is_in_referential_action)
-    }
+/// Rules for code that one role wrote and that runs in the session of another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Restriction {
+    /// No further rules.
+    #[default]
+    None,
+    /// See [`Users::is_in_referential_action`].
+    ReferentialAction,
+    /// The code cannot create temporary objects, held cursors or prepared statements, listen, or defer triggers.
+    /// Its changes of settings are undone.
+    SecurityRestricted,
 }

@@ -7,6 +7,7 @@
 //!
 //! Knows nothing of sessions, and of how statements are retried.
 
+mod actor;
 mod advisory;
 mod changed_rows;
 pub mod check_table;
@@ -44,6 +45,7 @@ mod spill;
 mod step_rows;
 mod transaction_id;
 
+pub use actor::Actor;
 pub use advisory::{AdvisoryLocks, AdvisoryMark};
 pub use changed_rows::{ChangedRows, RowWatches};
 pub use column_cache::{ColumnCacheSize, ColumnFileRoom};

@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Command, Table};
-use sql_context::User;
+use sql_context::{RunAs, Users};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
@@ -65,8 +65,14 @@ pub struct TriggerCall {
 /// Where the values go, each as a row of one column.
 pub type Reply = oneshot::Sender<Result<KeptRows, SqlError>>;
 
+/// An invocation, the role and restriction of the expression that makes it, and the receiver of its values.
+type Request = (Invocation, Option<RunAs<'static>>, Reply);
+
 /// Executes functions on the caller's thread, as long as they only compute.
 pub trait LocalCalls: Send {
+    /// The users that its calls run as.
+    fn users(&self) -> &Users;
+
     /// The values of a call; `None`, without any effect, if it needs the session.
     fn try_call<'a>(
         &'a mut self,
@@ -78,7 +84,7 @@ pub trait LocalCalls: Send {
 /// Between one statement and its session.
 #[derive(Default)]
 pub struct Routines {
-    waiting: Mutex<VecDeque<(Invocation, Option<User>, Reply)>>,
+    waiting: Mutex<VecDeque<Request>>,
     arrived: Notify,
     local: Mutex<Option<Box<dyn LocalCalls>>>,
     /// The settings, once an invocation has changed them.
@@ -103,8 +109,8 @@ impl Routines {
         }
     }
 
-    /// The next invocation, with the table owner to run it as if a referential action makes it. Cancel safe.
-    pub async fn next(&self) -> (Invocation, Option<User>, Reply) {
+    /// The next invocation. Cancel safe.
+    pub async fn next(&self) -> Request {
         loop {
             if let Some(next) = self.waiting.lock().pop_front() {
                 return next;
@@ -119,11 +125,12 @@ impl Routines {
     }
 
     /// The values of a routine: one, unless it returns a set.
-    pub(crate) async fn invoke(&self, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
-        if let (Invocation::Routine(call, args), None) = (&invocation, &owner)
+    pub(crate) async fn invoke(&self, invocation: Invocation, users: &Users) -> Result<KeptRows, SqlError> {
+        let run_as = RunAs::required_by(users);
+        if let Invocation::Routine(call, args) = &invocation
             && call.index_owner.is_none()
         {
-            let local = self.local.lock().take();
+            let local = self.local.lock().take_if(|local| run_as.iter().all(|own| own.is_in_effect(local.users())));
             if let Some(mut local) = local {
                 let values = local.try_call(call, args).await?;
                 self.set_local(Some(local));
@@ -134,7 +141,7 @@ impl Routines {
         }
 
         let (reply, values) = oneshot::channel();
-        self.waiting.lock().push_back((invocation, owner, reply));
+        self.waiting.lock().push_back((invocation, run_as, reply));
         self.arrived.notify_one();
         values.await.unwrap_or_else(|_| Err(SqlError::cancelled()))
     }

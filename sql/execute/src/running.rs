@@ -206,7 +206,7 @@ impl Running {
         } else {
             None
         };
-        let values = routines.invoke(invocation, self.view.users.referential_owner().cloned()).await?;
+        let values = routines.invoke(invocation, &self.view.users).await?;
 
         if let Some(ty) = result_type {
             values.rows().iter().flatten().try_for_each(|value| check_fields(value, ty, self.catalog.user_types()))?;

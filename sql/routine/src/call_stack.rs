@@ -28,8 +28,10 @@ const BODIES_MAX: usize = 256;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Usage {
     Call,
-    /// With the settings of an index.
-    Index,
+    /// With the settings of an index, as this role. An UPDATE may alternate between two.
+    Index {
+        role: u32,
+    },
     /// With the row type of this table.
     Trigger {
         table: u32,

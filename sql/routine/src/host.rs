@@ -5,10 +5,9 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_bind::tree::RoutineCall;
-use sql_catalog::RoutineDescriptor;
 use sql_catalog::pg_catalog::Context;
 use sql_context::memory::ClientMemory;
-use sql_context::{SessionBase, User};
+use sql_context::{RunAs, SessionBase};
 use sql_error::SqlError;
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
@@ -72,8 +71,8 @@ pub trait Host: Send + Sync + 'static {
     /// Applies the pending calls of `set_config`. Fails as SET would.
     fn apply_set_config(&mut self) -> Result<(), SqlError>;
 
-    /// Switches to the role and settings of a scope. A rollback also ends the scope.
-    fn enter(&mut self, scope: Scope<'_>) -> Result<Self::SavedSettings, SqlError>;
+    /// Begins a scope, which a rollback also ends. `routine_id` names the routine whose clauses it applies.
+    fn enter(&mut self, run_as: RunAs<'_>, routine_id: Option<u32>) -> Result<Self::SavedSettings, SqlError>;
 
     /// Ends the innermost scope.
     fn leave(&mut self, saved: Self::SavedSettings);
@@ -143,14 +142,4 @@ pub struct TransactionEnd {
     pub chains: bool,
     /// The cursors of the enclosing FOR loops, which stay open.
     pub loop_cursors: Vec<Arc<str>>,
-}
-
-/// A reason to run with another role or other settings.
-pub enum Scope<'a> {
-    /// A routine with SECURITY DEFINER or SET clauses.
-    Routine(&'a Arc<RoutineDescriptor>),
-    /// A referential action, which runs as this table owner.
-    ReferentialAction(User),
-    /// A security-restricted operation, which runs as the role with this OID.
-    Restricted(u32),
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_catalog::{Language, Privileges, RoutineDescriptor};
-use sql_context::User;
+use sql_context::RunAs;
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
 use sql_execute::dml::error_detail::redaction_for;
@@ -14,7 +14,7 @@ use sql_execute::{KeptRows, Running};
 
 use crate::body::Body;
 use crate::call_stack::Usage;
-use crate::host::{Host, Scope};
+use crate::host::Host;
 use crate::local::LocalHost;
 use crate::validate::check_strings;
 use crate::{plpgsql, sql_function, timing};
@@ -54,7 +54,7 @@ async fn serve_calls<H: Host, T>(
     let mut local_state = None;
     routines.set_local(None);
     loop {
-        let (invocation, owner, reply) = tokio::select! {
+        let (invocation, run_as, reply) = tokio::select! {
             biased;
             done = &mut work => return done,
             next = routines.next() => next,
@@ -77,8 +77,8 @@ async fn serve_calls<H: Host, T>(
         host.call_stack().tables_in_use.extend(tables);
         let is_historical = host.state().transaction.is_some_and(|transaction| transaction.is_historical());
         let values = match is_historical {
-            true => Box::pin(invoke_in_past(host, invocation, owner)).await,
-            false => invoke_as(host, invocation, owner).await,
+            true => Box::pin(invoke_in_past(host, invocation, run_as)).await,
+            false => invoke_as(host, invocation, run_as).await,
         };
         host.call_stack().tables_in_use.truncate(outer_tables);
         host.call_stack().is_rechecked = was_rechecked;
@@ -146,7 +146,7 @@ pub fn run_call<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, 
 async fn invoke_in_past<H: Host>(
     host: &mut H,
     invocation: Invocation,
-    owner: Option<User>,
+    run_as: Option<RunAs<'static>>,
 ) -> Result<KeptRows, SqlError> {
     let whole_call = match &invocation {
         Invocation::Routine(call, args) if call.routine.is_security_definer => Some((call.clone(), args.clone(), None)),
@@ -156,7 +156,7 @@ async fn invoke_in_past<H: Host>(
         _ => None,
     };
 
-    let values = invoke_as(host, invocation, owner).await;
+    let values = invoke_as(host, invocation, run_as).await;
     let Some((call, args, rest)) = whole_call else { return values };
     let Some(served) = host.serve_denied_call(call, args).await? else { return values };
     if let Some(rest) = rest {
@@ -165,24 +165,19 @@ async fn invoke_in_past<H: Host>(
     Ok(served)
 }
 
-/// Executes a routine, as the `owner` of a table if a referential action calls it. When a table is rewritten, the
-/// functions of its indexes also run as its owner.
-async fn invoke_as<H: Host>(host: &mut H, invocation: Invocation, owner: Option<User>) -> Result<KeptRows, SqlError> {
-    let index_owner = match &invocation {
-        Invocation::Routine(call, _) if !host.call_stack().altered_tables.is_empty() => call.index_owner,
-        _ => None,
-    };
-    let scope = match (index_owner, owner) {
-        (Some(owner), _) if host.state().session.user().id != owner => Scope::Restricted(owner),
-        (_, Some(owner)) if host.state().session.users.referential_owner() != Some(&owner) => {
-            Scope::ReferentialAction(owner)
-        }
-        _ => return invoke(host, invocation).await,
+/// Executes a routine with the role and restriction of the expression that calls it.
+async fn invoke_as<H: Host>(
+    host: &mut H,
+    invocation: Invocation,
+    run_as: Option<RunAs<'static>>,
+) -> Result<KeptRows, SqlError> {
+    let Some(run_as) = run_as.filter(|run_as| !run_as.is_in_effect(&host.state().session.users)) else {
+        return invoke(host, invocation).await;
     };
 
     host.apply_set_config()?;
     let checks = host.postponed_checks().mark();
-    let saved = host.enter(scope)?;
+    let saved = host.enter(run_as, None)?;
     let values = invoke(host, invocation).await;
     host.leave(saved);
     redact(host, checks, values)
@@ -207,7 +202,8 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
             }
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
-                (call.routine.clone(), if call.index_owner.is_some() { Usage::Index } else { Usage::Call })
+                let role = host.state().session.user().id;
+                (call.routine.clone(), if call.index_owner.is_some() { Usage::Index { role } } else { Usage::Call })
             }
             Invocation::Trigger(call) => {
                 let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");
@@ -228,7 +224,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
 
         host.call_stack().push()?;
         let was_for_index = host.call_stack().computes_index_entry;
-        host.call_stack().computes_index_entry |= usage == Usage::Index;
+        host.call_stack().computes_index_entry |= matches!(usage, Usage::Index { .. });
         let transition = if let Invocation::Trigger(call) = &invocation { call.transition.clone() } else { None };
         let outer_transition = std::mem::replace(&mut host.call_stack().transition, transition);
         let is_tracked = timing::is_tracked(host.state().session, &routine);
@@ -260,7 +256,7 @@ async fn run_body<H: Host>(
 ) -> Result<KeptRows, SqlError> {
     let has_scope = routine.is_security_definer || !routine.settings.is_empty();
     let as_definer = routine.is_security_definer.then(|| host.postponed_checks().mark());
-    let saved = has_scope.then(|| host.enter(Scope::Routine(routine))).transpose()?;
+    let saved = has_scope.then(|| enter_routine(host, routine)).transpose()?;
 
     let settings_version = host.state().settings_version;
     let has_result = !matches!(&invocation, Invocation::Trigger(call) if !call.table.triggers[call.place].is_before);
@@ -293,6 +289,12 @@ async fn run_body<H: Host>(
         host.postponed_checks().verify().await?;
     }
     Ok(values)
+}
+
+/// Applies a routine's SECURITY DEFINER and SET clauses.
+fn enter_routine<H: Host>(host: &mut H, routine: &RoutineDescriptor) -> Result<H::SavedSettings, SqlError> {
+    let role = routine.is_security_definer.then(|| host.context().catalog.user_of(routine.owner)).transpose()?;
+    host.enter(RunAs { role, ..RunAs::with_settings(&routine.settings) }, Some(routine.id))
 }
 
 /// Removes the values that the current role may not read from the errors of code that ran under another role: the one

@@ -16,6 +16,7 @@ use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::pg_catalog::Context;
 use sql_context::interrupt::guarded;
 use sql_context::memory::ClientMemory;
+use sql_context::{RunAs, Users};
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
 use sql_execute::postponed::PostponedChecks;
@@ -29,7 +30,7 @@ use crate::body::StatementPlan;
 use crate::call_stack::CallStack;
 use crate::expression::{SimpleExpr, eval_context};
 use crate::frame::Frame;
-use crate::host::{Host, HostState, Scope, TransactionEnd};
+use crate::host::{Host, HostState, TransactionEnd};
 use crate::result::{Fetch, StatementResult};
 use crate::timing::CallTime;
 
@@ -153,6 +154,10 @@ impl<P: Send + Sync + 'static> LocalHost<P> {
 }
 
 impl<P: Send + Sync + 'static> LocalCalls for LocalHost<P> {
+    fn users(&self) -> &Users {
+        &self.context.session.users
+    }
+
     fn try_call<'a>(
         &'a mut self,
         call: &'a Arc<RoutineCall>,
@@ -234,7 +239,7 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
         Ok(())
     }
 
-    fn enter(&mut self, _: Scope<'_>) -> Result<Infallible, SqlError> {
+    fn enter(&mut self, _: RunAs<'_>, _: Option<u32>) -> Result<Infallible, SqlError> {
         refuse()
     }
 

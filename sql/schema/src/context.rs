@@ -8,11 +8,11 @@ use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
+use sql_context::SessionView;
 use sql_context::activity::Activity;
-use sql_context::{SessionView, User};
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_execute::routines::Routines;
-use sql_execute::{NodeSequences, Resources, Running};
+use sql_execute::{Actor, NodeSequences, Resources, Running};
 use sql_types::Datum;
 
 use crate::cluster::ClusterView;
@@ -123,11 +123,6 @@ impl<'a> Ddl<'a> {
         self.catalog().enabled_in(self.host.settings())
     }
 
-    pub(crate) fn user_of(&self, role: u32) -> Result<User, SqlError> {
-        let user = self.catalog().role(role).map(|role| role.user());
-        user.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("role with OID {role} does not exist")))
-    }
-
     /// The transaction's schema changes. REQUIRES: [`Ddl::begin_ddl`].
     pub(crate) fn state(&mut self) -> Result<&mut DdlState, SqlError> {
         self.host.state().ok_or_else(|| SqlError::internal("the transaction has not begun DDL"))
@@ -143,6 +138,12 @@ impl<'a> Ddl<'a> {
 
     pub(crate) fn running(&self, params: Arc<[Datum]>) -> Running {
         self.host.running(params)
+    }
+
+    /// The context for stored expressions. Unlike that of [`Ddl::running`], it can call routines.
+    pub(crate) fn running_as(&self, actor: Actor<'_>) -> Result<Running, SqlError> {
+        let running = Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
+        Ok(actor.context(&running)?.into_owned())
     }
 
     /// [`Host::serve`] for work that has a result.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sql_bind::normalize;
 use sql_catalog::{Descriptor, Extension, ExtensionDescriptor, SchemaDescriptor};
+use sql_context::RunAs;
 use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_parser::{
@@ -25,7 +26,6 @@ use crate::extension::{
     create_extension, drop_extensions, move_extension, script_search_path, uncommitted_objects, update_extension,
 };
 use crate::grant::{alter_default_privileges, grant_privileges};
-use crate::host::Scope;
 use crate::index::{create_index, rename_index};
 use crate::migration::Overlay;
 use crate::operator::{alter_operator, create_operator};
@@ -113,7 +113,8 @@ async fn fill_schema(
         [&schema.name].into_iter().chain(&ddl.view().search_path).map(|name| quote_identifier(name)).collect();
     let values = [("search_path".to_owned(), path.join(", "))];
 
-    ddl.host.enter(Scope::Settings { user: Some(ddl.user_of(schema.owner)?), values: values.into() })?;
+    let role = Some(ddl.catalog().user_of(schema.owner)?);
+    ddl.host.enter(RunAs { role, ..RunAs::with_settings(&values) })?;
     for (_, element) in elements {
         require_schema_usage(ddl, element).await?;
         Box::pin(execute(ddl, statement, element, &Arc::from([]))).await?;
@@ -125,9 +126,9 @@ async fn fill_schema(
 /// Executes the script of a new extension, if it has one, and records the created objects as its members.
 async fn run_extension_script(ddl: &mut Ddl<'_>, mut extension: ExtensionDescriptor) -> Result<(), SqlError> {
     let Some(script) = Extension::named(&extension.name).and_then(|known| known.script) else { return Ok(()) };
-    let values = vec![("search_path".to_owned(), script_search_path(&ddl.catalog(), &extension))];
+    let values = [("search_path".to_owned(), script_search_path(&ddl.catalog(), &extension))];
 
-    ddl.host.enter(Scope::Settings { user: None, values })?;
+    ddl.host.enter(RunAs::with_settings(&values))?;
     let before = uncommitted_objects(ddl, extension.schema_id);
     for statement in sql_parser::parse(script)? {
         Box::pin(execute(ddl, &statement, &statement.kind, &Arc::from([]))).await?;

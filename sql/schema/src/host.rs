@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, Locker, RoutineDescriptor, Table, TableUse};
-use sql_context::{SessionBase, SessionView, User};
+use sql_context::{RunAs, SessionBase, SessionView};
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::detached::DetachedSessions;
@@ -18,19 +18,6 @@ use crate::temporary_store::TemporaryStore;
 
 /// Row work that may call user-defined routines.
 pub type Work<'a> = BoxFuture<'a, Result<(), SqlError>>;
-
-/// A role and settings that apply to a part of a statement.
-pub enum Scope {
-    /// A security-restricted operation as this role. Changes of settings are undone when it ends.
-    Restricted(User),
-    /// Overrides, as in a routine's SECURITY DEFINER and SET clauses.
-    Settings {
-        /// The role to act as; `None` keeps the current one.
-        user: Option<User>,
-        /// Names and values.
-        values: Vec<(String, String)>,
-    },
-}
 
 /// A job that completes a statement after its transaction has committed.
 pub struct SubmittedJob {
@@ -106,8 +93,8 @@ pub trait Host: Send + Sync {
     /// A setting's value, as SHOW prints it.
     fn show_setting(&self, name: &str) -> Result<String, SqlError>;
 
-    /// Applies a scope until [`Host::leave`] or a rollback.
-    fn enter(&mut self, scope: Scope) -> Result<(), SqlError>;
+    /// Begins a scope with another role or other settings, until [`Host::leave`] or a rollback.
+    fn enter(&mut self, run_as: RunAs<'_>) -> Result<(), SqlError>;
 
     /// Ends the innermost scope.
     fn leave(&mut self);

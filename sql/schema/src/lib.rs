@@ -97,7 +97,7 @@ pub use create::name_to_create;
 pub use definitions::summarize;
 pub use dispatch::execute;
 pub use foreign_key::{check_actions, is_key_of};
-pub use host::{Host, IdTranslation, OwnedWork, Scope, SubmittedJob, Work};
+pub use host::{Host, IdTranslation, OwnedWork, SubmittedJob, Work};
 pub use job::{keys_being_added, register_schema_changes, wait_for_jobs};
 pub use lock_table::lock_tables;
 pub use migration::start_migration;

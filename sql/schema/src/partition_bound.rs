@@ -13,9 +13,9 @@ use sql_catalog::definition::Constant;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table};
 use sql_error::{SqlError, code};
-use sql_execute::Running;
 use sql_execute::dml::partition_key::PartitionConstraint;
 use sql_execute::executor::Projection;
+use sql_execute::{Actor, Running};
 use sql_parser::{BoundClause, Statement};
 use sqlparser::ast::Expr;
 
@@ -125,7 +125,7 @@ async fn evaluate(
     column: &ColumnDescriptor,
 ) -> Result<Constant, SqlError> {
     let projection = bind(&ddl.context(), statement, expr, column)?;
-    let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+    let running = ddl.running_as(Actor::CurrentUser)?;
     let rows = ddl.serve(running.routines.clone(), &[], Box::pin(projection.apply(&running, vec![Vec::new()]))).await?;
     running.catalog.constant(&rows[0][0], column.ty)
 }
@@ -167,7 +167,9 @@ pub(crate) async fn verify_rows(ddl: &mut Ddl<'_>, attached: &[u32], narrowed: &
             }
         };
 
-        let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+        // PostgreSQL skips this scan if a check implies the bound.
+        let catalog = ddl.catalog();
+        let running = ddl.running_as(Actor::AtMostOwner(catalog.partition_parent(&table).unwrap_or(&table)))?;
         ddl.host.serve_alteration(&running, id, Box::pin(scan(&running, &table, message))).await?;
     }
     Ok(())

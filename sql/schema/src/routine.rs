@@ -13,6 +13,7 @@ use sql_catalog::{
     Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility,
 };
+use sql_context::RunAs;
 use sql_context::names::unaliased_schema;
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
@@ -26,7 +27,6 @@ use sqlparser::ast::{Ident, ObjectName};
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
 use crate::dependents::drop_descriptors;
-use crate::host::Scope;
 use crate::names::place;
 use crate::ownership::{new_owner, put_with_owner, require_to_drop};
 use crate::role::change_settings;
@@ -123,7 +123,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     warn_if_hidden(ddl, &routine);
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
-        ddl.host.enter(Scope::Settings { user: None, values: routine.settings.clone() })?;
+        ddl.host.enter(RunAs::with_settings(&routine.settings))?;
         let checked = ddl.host.check_body(Arc::new(routine)).await;
         ddl.host.leave();
         checked?;

@@ -1,13 +1,11 @@
 //! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY gives sequences new
 //! counters. Either is undone by a rollback.
 
-use std::sync::Arc;
-
 use sql_bind::{find_table, name_parts};
 use sql_catalog::partition_dump::{loading_root, stop_rerouting};
 use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
-use sql_execute::Running;
+use sql_execute::Actor;
 use sql_execute::dml::triggers::Triggers;
 use sqlparser::ast;
 
@@ -93,7 +91,7 @@ async fn lock_sequences(ddl: &mut Ddl<'_>, tables: &[u32]) -> Result<Vec<u32>, S
 
 async fn fire_for_truncation(ddl: &mut Ddl<'_>, tables: &[u32], is_before: bool) -> Result<(), SqlError> {
     for id in tables {
-        let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+        let running = ddl.running_as(Actor::CurrentUser)?;
         if let Some(table) = running.catalog.table(*id) {
             let triggers = Triggers::bind(table, Command::Truncate, &[], running.functions())?;
             ddl.serve(running.routines.clone(), tables, Box::pin(triggers.fire_for_statement(&running, is_before)))

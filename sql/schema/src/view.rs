@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, Output, Query, find_table, name_parts};
 use sql_catalog::{IndexDescriptor, LockMode, RelationRef, Table, TableDescriptor, ViewDefinition};
+use sql_context::RunAs;
 use sql_error::stack::KEPT_LEVELS_MAX;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -17,7 +18,6 @@ use crate::build::{TableBuilder, table_builder};
 use crate::context::{CommandTag, Ddl, done};
 use crate::create::{add_columns_of_query, begin_relation, put_new_table};
 use crate::definitions::functions;
-use crate::host::Scope;
 use crate::scan::Pages;
 use crate::storage_parameters::{self, Target};
 use crate::temporary::place_object;
@@ -138,7 +138,7 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
 
 /// Fills a materialized view, acting as its owner. Returns the number of rows.
 async fn populate(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u64, SqlError> {
-    ddl.host.enter(Scope::Restricted(ddl.user_of(table.owner)?))?;
+    ddl.host.enter(RunAs::restricted(ddl.catalog().user_of(table.owner)?))?;
     let count = insert_rows_of_query(ddl, table).await;
     ddl.host.leave();
     count

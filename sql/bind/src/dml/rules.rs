@@ -138,6 +138,34 @@ impl BoundRules {
                 .any(|check| check.condition.has_side_effects())
     }
 
+    /// The positions of the generated columns that run user-defined code, and whose inputs an UPDATE cannot change.
+    /// As in PostgreSQL, they keep their values.
+    pub fn unaffected_generated(&self) -> Vec<usize> {
+        if self.command != Some(Command::Update) || self.may_set_all_columns() {
+            return Vec::new();
+        }
+
+        let columns = &self.table.columns;
+        let mut positions = Vec::new();
+        for (position, value) in &self.generated {
+            let column = &columns[*position];
+            let mut runs_code = column.called_functions().next().is_some();
+            value.walk(&mut |part| runs_code |= matches!(part.op, Op::Routine(_) | Op::Constrain(_)));
+
+            let is_input = |at: &usize| column.generated.iter().any(|stored| stored.may_read(columns[*at].id));
+            if runs_code && !self.assigned.iter().any(is_input) {
+                positions.push(*position);
+            }
+        }
+        positions
+    }
+
+    /// Whether the table has a BEFORE UPDATE trigger for each row.
+    fn may_set_all_columns(&self) -> bool {
+        let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
+        row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Update))
+    }
+
     /// Records that inserted rows get one of `values` for the column at `position`.
     pub(super) fn note_inserted<'e>(&mut self, position: usize, values: impl IntoIterator<Item = &'e Expr>) {
         let is_random = |value: &Expr| matches!(&value.op, Op::Call(function) if matches!(function.name, "gen_random_uuid" | "uuid_generate_v4"));
@@ -182,8 +210,7 @@ impl BoundRules {
         context: FunctionContext<'_>,
     ) -> Result<(), SqlError> {
         // UPDATE OF counts a generated column whose inputs are set. A BEFORE trigger may set any of them.
-        let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
-        let may_set_all = row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Update));
+        let may_set_all = self.may_set_all_columns();
         let recomputed =
             self.generated.iter().filter(|(_, value)| may_set_all || value.uses(|id| assigned.contains(&id)));
         let updated = Vec::from_iter(recomputed.map(|(position, _)| position).chain(assigned).copied());

@@ -55,6 +55,15 @@ impl Catalog {
         self.roles().find(|role| role.name == name).ok_or_else(missing)
     }
 
+    /// The role with this OID, for a session to act as.
+    ///
+    /// # Errors
+    /// 42704.
+    pub fn user_of(&self, id: u32) -> Result<User, SqlError> {
+        let user = self.role(id).map(|role| role.user());
+        user.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("role with OID {id} does not exist")))
+    }
+
     /// The name of a role, or what stands for that of one which is gone.
     pub fn role_name(&self, id: u32) -> String {
         self.role(id).map_or_else(|| format!("unknown (OID={id})"), |role| role.name.clone())

@@ -1,8 +1,9 @@
 //! Evaluates generated columns, index expressions and index predicates.
 
 use sql_bind::ColumnInfo;
+use sql_bind::index_functions::Reachable;
 use sql_bind::tree::{EvalContext, Expr, Traits};
-use sql_catalog::{IndexDescriptor, Table};
+use sql_catalog::{IndexDescriptor, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
@@ -32,6 +33,15 @@ impl Computed {
         values.into_iter().map(computed).collect()
     }
 
+    pub fn calls_routines(&self) -> bool {
+        self.calls.is_some()
+    }
+
+    /// Whether two rows differ in one of its inputs.
+    pub fn has_other_inputs(&self, old: &[Datum], new: &[Datum]) -> bool {
+        self.value.uses(|at| old.get(at).zip(new.get(at)).is_none_or(|(old, new)| !are_identical(old, new)))
+    }
+
     /// Computes the column and stores it in the row.
     pub async fn fill(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         row[self.position] = match &self.calls {
@@ -43,6 +53,25 @@ impl Computed {
         };
         Ok(())
     }
+}
+
+/// Whether a table's indexes call only functions of superusers and of the current user, and its owner cannot call one.
+pub(super) fn excludes_owner(running: &Running, table: &Table) -> bool {
+    let catalog = &*running.catalog;
+    let owner = catalog.enabled_roles(table.owner, running.view.database_id);
+
+    let mut is_excluded = false;
+    for column in table.function_index_columns() {
+        for routine in Reachable::of(catalog, column).functions.values() {
+            let is_superusers = catalog.role(routine.owner).is_some_and(|role| role.is_superuser);
+            if !is_superusers && routine.owner != running.view.user().id {
+                return false;
+            }
+            is_excluded |= !owner.may(routine.securable(), Privileges::EXECUTE)
+                || !catalog.may_use_schema(&owner, routine.schema_id);
+        }
+    }
+    is_excluded
 }
 
 /// Refuses a new or changed row that could violate the constraint of an invalid index.

@@ -26,11 +26,11 @@ use super::foreign_key::{Child, ForeignKey, Keys, action_of};
 use super::held_rows::HeldRows;
 use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, Found, RowChange};
-use crate::Running;
 use crate::codec::row_key;
 use crate::deferred::{Check, Subject};
 use crate::executor::Projection;
 use crate::row_lock::{are_identical, key_positions, table_of};
+use crate::{Actor, Running};
 
 /// What a found row takes besides its key's bytes.
 const FOUND_BYTES: usize = 64;
@@ -55,9 +55,8 @@ pub(super) async fn act(
     let _nested = running.routines.is_some().then(|| running.transaction.nest());
     let _level = TriggerLevel::enter(&running.view.activity);
     let postponed = running.deferred.postponed.mark();
-    let changed =
-        change_referring_rows(&as_owner(running, table)?, table, &foreign_key, removal.is_update, &sorted, pending)
-            .await;
+    let owner = Actor::ReferentialAction(table).context(running)?;
+    let changed = change_referring_rows(&owner, table, &foreign_key, removal.is_update, &sorted, pending).await;
 
     let redaction = || redaction_for(running.functions().to_owned());
     running.deferred.postponed.amend(postponed, redaction);
@@ -88,14 +87,6 @@ impl Drop for TriggerLevel<'_> {
         let mut state = self.0.state.lock();
         state.trigger_depth = state.trigger_depth.saturating_sub(1);
     }
-}
-
-fn as_owner(running: &Running, table: &Table) -> Result<Running, SqlError> {
-    let owner = running.catalog.role(table.owner).ok_or_else(|| SqlError::internal("a table has no owner"))?;
-    let mut running = running.with_current_settings().into_owned();
-    let base = Arc::make_mut(&mut Arc::make_mut(&mut running.view).base);
-    base.users = base.users.for_referential_action(owner.user());
-    Ok(running)
 }
 
 async fn change_referring_rows(

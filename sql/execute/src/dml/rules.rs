@@ -2,26 +2,26 @@
 
 mod hierarchy;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use sql_bind::dml::BoundRules;
 use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::{Hierarchy, IndexDescriptor, Table};
+use sql_catalog::{CheckDescriptor, Hierarchy, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Rival;
 
-use super::computed::{Computed, check_enforceable, verify_entries};
+use super::computed::{Computed, check_enforceable, excludes_owner, verify_entries};
 use super::partition_key::PartitionConstraint;
 use super::pending::Pending;
 use super::policies::RowCheck;
 use super::triggers::Triggers;
-use crate::Running;
 use crate::codec::is_indexed;
 use crate::executor::Projection;
 use crate::mutation::{self, Mutant};
 use crate::regional::{is_unique_over_regions, rivals_of};
+use crate::{Actor, Running};
 
 /// The executable form of [`BoundRules`].
 #[derive(Debug)]
@@ -29,8 +29,12 @@ pub struct Rules {
     /// Whose they are.
     pub table: Arc<Table>,
     generated: Vec<Computed>,
+    /// See [`BoundRules::unaffected_generated`].
+    unaffected: Vec<usize>,
     predicates: Vec<Computed>,
     index_expressions: Vec<Computed>,
+    /// Whether only the writer can evaluate those. See [`excludes_owner`].
+    indexes_need_writer: OnceLock<bool>,
     checks: Vec<(String, Expr)>,
     /// Those that call routines.
     waiting_checks: Vec<(String, Projection)>,
@@ -67,21 +71,32 @@ pub(super) enum Admission {
 impl Rules {
     /// Binds the expressions of a table's generated columns, indexes and CHECK constraints.
     pub fn bind(table: &Arc<Table>, context: FunctionContext<'_>) -> Result<Rules, SqlError> {
-        BoundRules::bind(table, context, |_| true).map(Self::new)
+        Self::with_checks(table, context, |_| true)
     }
 
     /// Like [`Rules::bind`], without the NOT VALID checks.
     pub fn of_valid(table: &Arc<Table>, context: FunctionContext<'_>) -> Result<Rules, SqlError> {
-        BoundRules::bind(table, context, |check| !check.not_valid).map(Self::new)
+        Self::with_checks(table, context, |check| !check.not_valid)
+    }
+
+    /// Like [`Rules::bind`], with only the selected checks.
+    pub fn with_checks(
+        table: &Arc<Table>,
+        context: FunctionContext<'_>,
+        is_wanted: impl Fn(&CheckDescriptor) -> bool,
+    ) -> Result<Rules, SqlError> {
+        BoundRules::bind(table, context, is_wanted).map(Self::new)
     }
 
     pub(super) fn new(bound: BoundRules) -> Rules {
         Rules {
             is_order_sensitive: bound.is_order_sensitive(),
+            unaffected: bound.unaffected_generated(),
             table: bound.table,
             generated: Computed::all(bound.generated, &bound.columns),
             predicates: Computed::all(bound.predicates, &bound.columns),
             index_expressions: Computed::all(bound.index_expressions, &bound.columns),
+            indexes_need_writer: OnceLock::new(),
             checks: bound.checks,
             waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
             triggers: bound.triggers.map(Triggers::new),
@@ -175,10 +190,7 @@ impl Rules {
                 return Ok(Admission::Skipped);
             }
         }
-        for column in &self.generated {
-            column.fill(running, row).await?;
-        }
-        super::blanks::drop_if_gated(running, &self.table, row);
+        self.generate(running, old, row).await?;
         let is_outside = self.table.is_partition() && !Box::pin(self.is_in_partition(running, row)).await?;
         if is_outside && old.is_some() {
             return Ok(Admission::OutsidePartition);
@@ -192,9 +204,28 @@ impl Rules {
             // Its INSTEAD OF triggers have written the row.
             self.verify_check_options(running, row).await?;
         }
-        self.compute_virtual(running, row)
-            .await
-            .map(|()| if is_outside { Admission::OutsidePartition } else { Admission::Admitted })
+
+        // PostgreSQL computes no index entries for an update that leaves them alone.
+        if self.indexes_call_routines()
+            && old.is_some_and(|old| !self.virtual_columns().any(|column| column.has_other_inputs(old, row)))
+        {
+            Box::pin(self.compute_virtual_as_owner(running, row)).await?;
+        } else {
+            self.fill_virtual(running, row).await?;
+        }
+        Ok(if is_outside { Admission::OutsidePartition } else { Admission::Admitted })
+    }
+
+    /// Computes the generated columns of a row, which may replace an old one.
+    pub async fn generate(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<(), SqlError> {
+        for column in &self.generated {
+            match old.filter(|old| self.unaffected.contains(&column.position) && !column.has_other_inputs(old, row)) {
+                Some(old) => row[column.position] = old[column.position].clone(),
+                None => column.fill(running, row).await?,
+            }
+        }
+        super::blanks::drop_if_gated(running, &self.table, row);
+        Ok(())
     }
 
     /// Fails with 44000 if a row that has been written is not visible through a view WITH CHECK OPTION.
@@ -207,9 +238,32 @@ impl Rules {
         Ok(())
     }
 
-    /// Computes a row's index predicates and expressions. An expression stays NULL if the row is not in its index,
-    /// because the predicate may exist to exclude rows for which the expression fails.
+    /// Computes the index predicates and expressions of a stored row, as [`Actor::AtMostOwner`].
     pub async fn compute_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+        if self.indexes_call_routines() {
+            return Box::pin(self.compute_virtual_as_owner(running, row)).await;
+        }
+        self.fill_virtual(running, row).await
+    }
+
+    async fn compute_virtual_as_owner(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+        let owner = Actor::AtMostOwner(&self.table).context(running)?;
+        let stays = owner.view.user().id == running.view.user().id
+            || *self.indexes_need_writer.get_or_init(|| excludes_owner(running, &self.table));
+        self.fill_virtual(if stays { running } else { &*owner }, row).await
+    }
+
+    fn virtual_columns(&self) -> impl Iterator<Item = &Computed> {
+        self.predicates.iter().chain(&self.index_expressions)
+    }
+
+    fn indexes_call_routines(&self) -> bool {
+        self.virtual_columns().any(Computed::calls_routines)
+    }
+
+    /// An expression stays NULL if the row is not in its index, because the predicate may exist to exclude rows for which
+    /// the expression fails.
+    async fn fill_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         for column in &self.predicates {
             column.fill(running, row).await?;
         }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use sql_catalog::{IndexDescriptor, Table};
+use sql_context::RunAs;
 use sql_error::SqlError;
 use sql_execute::codec::index_entries_as;
 use sql_execute::regional::first_duplicate;
-use sql_execute::{IndexLoad, Running};
+use sql_execute::{Actor, IndexLoad, Running};
 use sql_types::Datum;
 
 use crate::context::Ddl;
-use crate::host::Scope;
 use crate::plan::ChangePlan;
 use crate::scan::{IndexedRows, Pages};
 use crate::verify::{duplicate_error, verify_exclusions, verify_foreign_key, verify_rows};
@@ -38,26 +38,22 @@ async fn change_rows(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlErro
 
     let table = &Arc::new(Table::new(plan.additions()));
     if plan.validates_rows() {
-        let running = with_routines(ddl);
+        let running = ddl.running_as(Actor::CurrentUser)?;
         ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table, None))).await?;
     }
 
     if plan.is_rewrite() {
-        let running = with_routines(ddl);
+        let running = ddl.running_as(Actor::CurrentUser)?;
         ddl.host.serve_alteration(&running, table.id, Box::pin(rewrite(&running, plan, table))).await?;
     } else if !table.indexes.is_empty() {
-        let owner = ddl.user_of(table.owner)?;
-        ddl.host.enter(Scope::Restricted(owner))?;
-        let running = with_routines(ddl);
+        let owner = ddl.catalog().user_of(table.owner)?;
+        ddl.host.enter(RunAs::restricted(owner))?;
+        let running = ddl.running_as(Actor::Owner(table))?;
         let filled = ddl.host.serve_alteration(&running, table.id, Box::pin(fill_indexes(&running, table))).await;
         ddl.host.leave();
         filled?;
     }
     Ok(())
-}
-
-fn with_routines(ddl: &Ddl<'_>) -> Running {
-    Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) }
 }
 
 async fn fill_indexes(running: &Running, table: &Arc<Table>) -> Result<(), SqlError> {
@@ -76,7 +72,7 @@ async fn rewrite(running: &Running, plan: &ChangePlan, target: &Arc<Table>) -> R
     let source = Arc::new(Table::new(plan.source.clone()));
     let mapper = plan.mapping.bind(running, &source, target)?;
 
-    let mut loader = Loader::new(running, target, target.all_indexes().collect());
+    let mut loader = Loader::new(&mapper.owner, target, target.all_indexes().collect());
     let mut pages = Pages::new(running, &source, &source.primary);
     while let Some(rows) = pages.next_rows().await? {
         running.catalog.statistics.count_modified(target.id, rows.len());

@@ -135,7 +135,7 @@ impl Replay<'_> {
         for (key, value) in keys.iter().zip(self.copied_rows(&transaction, keys).await?) {
             let Some(value) = value else { continue };
             let mut row = decode_row(table, &value)?;
-            self.mapper.rules.compute_virtual(&self.snapshot, &mut row).await?;
+            self.mapper.rules.compute_virtual(&self.mapper.owner, &mut row).await?;
             outdated.push((key.clone(), row));
         }
 
@@ -171,7 +171,7 @@ impl Replay<'_> {
 
         let written = rows.iter().map(|(_, row)| Ok((row_key(table, row)?, row.clone())));
         let written = written.collect::<Result<Vec<_>, SqlError>>()?;
-        let running = Running { transaction, ..self.snapshot.clone() };
+        let running = Running { transaction, ..self.mapper.owner.clone() };
         verify_exclusions_of(&running, &self.mapper.rules, &written).await?;
         self.context.job.verify(&running.transaction).await?;
         Ok(running.transaction.commit().await.map(drop)?)

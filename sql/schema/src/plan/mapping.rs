@@ -1,4 +1,7 @@
 //! Computes the rows of a rewritten table from its old rows.
+//!
+//! As in PostgreSQL, the statement's user evaluates conversions, new columns, new checks and the checks on converted
+//! columns. The table's owner evaluates everything else. Checks whose inputs stay the same are skipped.
 
 use std::sync::Arc;
 
@@ -7,14 +10,15 @@ use sql_bind::Binder;
 use sql_bind::dml::{RowExprs, default_of};
 use sql_bind::tree::Expr;
 use sql_catalog::definition::StoredDefinition;
-use sql_catalog::{ColumnDescriptor, Table};
+use sql_catalog::{CheckDescriptor, ColumnDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
-use sql_execute::Running;
 use sql_execute::dml::rules::Rules;
 use sql_execute::executor::Projection;
+use sql_execute::{Actor, Running};
 use sql_functions::FunctionContext;
 
+use crate::definitions::uses_whole_row;
 use crate::verify::existing_row_error;
 
 /// The columns that get new values. Other columns keep theirs, or get their missing value if they are new.
@@ -46,8 +50,12 @@ pub(crate) struct Conversion {
 /// A bound [`RowMapping`].
 pub(crate) struct RowMapper {
     projection: Projection,
-    /// The target's rules.
+    /// The generated columns and checks that the statement adds or changes, if any.
+    requested: Option<Rules>,
+    /// The target's other rules.
     pub rules: Rules,
+    /// The context for those.
+    pub owner: Running,
 }
 
 impl RowMapping {
@@ -61,15 +69,44 @@ impl RowMapping {
 
     pub fn bind(&self, running: &Running, source: &Arc<Table>, target: &Arc<Table>) -> Result<RowMapper, SqlError> {
         let projection = Projection::from(self.bind_values(running.functions(), source, target)?);
-        let mut rules = Rules::of_valid(target, running.functions())?;
-        rules.keep_generated(|position| self.copies_generated(source, &target.columns[position]));
-        Ok(RowMapper { projection, rules })
+        let is_requested = |check: &CheckDescriptor| !check.not_valid && self.changes_check(source, check);
+        let is_copied = |column: &ColumnDescriptor| self.copies(source, column);
+
+        let mut requested = None;
+        if target.checks.iter().any(is_requested)
+            || target.columns.iter().any(|column| column.generated.is_some() && !is_copied(column))
+        {
+            let rules = requested.insert(Rules::with_checks(target, running.functions(), is_requested)?);
+            rules.keep_generated(|position| is_copied(&target.columns[position]));
+        }
+
+        let owner = Actor::Owner(target).context(running)?.into_owned();
+        let mut rules = Rules::with_checks(target, owner.functions(), |check| {
+            !check.not_valid && !is_requested(check) && self.needs_rewrite() && uses_whole_row(&check.expression)
+        })?;
+        rules.keep_generated(|position| {
+            let column = &target.columns[position];
+            !is_copied(column) || self.copies_generated(source, column)
+        });
+        Ok(RowMapper { projection, requested, rules, owner })
     }
 
     /// Whether a generated column keeps its stored values. Its function may have been replaced since it computed them.
     pub fn copies_generated(&self, source: &Table, column: &ColumnDescriptor) -> bool {
-        let is_copied = source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none();
-        is_copied && column.called_functions().next().is_some()
+        self.copies(source, column) && column.called_functions().next().is_some()
+    }
+
+    fn copies(&self, source: &Table, column: &ColumnDescriptor) -> bool {
+        source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none()
+    }
+
+    /// Whether a check of the target was not valid before, or names a converted column.
+    fn changes_check(&self, source: &Table, check: &CheckDescriptor) -> bool {
+        let is_named = |conversion: &Conversion| {
+            check.expression.resolved().is_none() || check.expression.own_columns().contains(&conversion.column_id)
+        };
+        let was_valid = source.checks.iter().any(|old| old.id == check.id && !old.not_valid);
+        !was_valid || self.conversions.iter().any(is_named)
     }
 
     /// The target's values as expressions over a row of the source.
@@ -119,7 +156,11 @@ impl RowMapper {
 
     /// The same for a row that needs no conversion.
     pub async fn admit(&self, running: &Running, row: &mut Row) -> Result<(), SqlError> {
-        let admitted = self.rules.admit(running, None, row).await;
-        admitted.map(drop).map_err(|error| existing_row_error(error, &self.rules.table))
+        let reworded = |error: SqlError| existing_row_error(error, &self.rules.table);
+        if let Some(requested) = &self.requested {
+            requested.generate(running, None, row).await.map_err(reworded)?;
+            requested.verify(running, row).await.map_err(reworded)?;
+        }
+        self.rules.admit(&self.owner, None, row).await.map(drop).map_err(reworded)
     }
 }

@@ -8,7 +8,7 @@ use sql_bind::{Binder, Site, find_collation, find_type, name_parts, normalize};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
-use sql_execute::Running;
+use sql_execute::Actor;
 use sql_execute::executor::Projection;
 use sql_functions::FunctionContext;
 use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
@@ -173,7 +173,7 @@ async fn verify_stored(
                 let is_refused = match condition {
                     Some(condition) => {
                         let values = Vec::from_iter(rows.iter_mut().map(|row| vec![std::mem::take(&mut row[at])]));
-                        let running = Running { routines: Some(Arc::default()), ..ddl.running(Arc::from([])) };
+                        let running = ddl.running_as(Actor::CurrentUser)?;
                         let work = Box::pin(condition.apply(&running, values));
                         let results = ddl.serve(running.routines.clone(), &[table.id], work).await?;
                         results.contains(&vec![Datum::Bool(false)])

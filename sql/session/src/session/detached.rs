@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use sql_catalog::FrozenCatalog;
+use sql_context::RunAs;
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -55,7 +56,7 @@ impl Detached {
             session.shared.connection_slots.limits,
             &session.shared.reported_settings,
         );
-        session.settings.enter_restricted(user);
+        let _never_left = session.settings.enter(RunAs::restricted(user), None)?;
 
         // The session's own transaction is unused, so the job's can replace it.
         let handle = session.handle().await?;

@@ -6,21 +6,22 @@ use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_bind::tree::RoutineCall;
+use sql_catalog::Catalog;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Catalog, RoutineDescriptor};
+use sql_context::RunAs;
 use sql_context::memory::ClientMemory;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError};
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement, StatementKind};
-use sql_routine::{CallStack, Fetch, Host, HostState, Scope, StatementPlan, StatementResult, TransactionEnd};
+use sql_routine::{CallStack, Fetch, Host, HostState, StatementPlan, StatementResult, TransactionEnd};
 use sql_types::{Datum, PgType};
 use txn::Transaction;
 
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
-use super::settings::{RoutineSettings, SettingsMark, Severity};
+use super::settings::{Entered, Severity};
 use super::undo::{AttemptMark, SessionMark};
 use super::{Notice, Outcome, Session};
 
@@ -38,19 +39,10 @@ pub struct NestedPlan {
 /// The session state at the start of a block with exception handlers.
 pub struct Subtransaction(SessionMark, Option<txn::LockMark>);
 
-/// The settings outside a [`Scope`].
-pub struct SavedSettings(Saved);
-
-enum Saved {
-    Routine(Arc<RoutineDescriptor>, (RoutineSettings, SettingsMark)),
-    ReferentialAction(RoutineSettings),
-    Restricted(SettingsMark),
-}
-
 impl Host for Session {
     type Plan = NestedPlan;
     type Mark = Subtransaction;
-    type SavedSettings = SavedSettings;
+    type SavedSettings = Entered;
 
     fn call_stack(&mut self) -> &mut CallStack<NestedPlan> {
         &mut self.calls
@@ -135,23 +127,12 @@ impl Host for Session {
         self.take_asked_settings()
     }
 
-    fn enter(&mut self, scope: Scope<'_>) -> Result<SavedSettings, SqlError> {
-        Ok(SavedSettings(match scope {
-            Scope::Routine(routine) => {
-                let definer = routine.is_security_definer.then(|| self.user_of(routine.owner)).transpose()?;
-                Saved::Routine(routine.clone(), self.settings.enter_call(routine, definer)?)
-            }
-            Scope::Restricted(owner) => Saved::Restricted(self.settings.enter_restricted(self.user_of(owner)?)),
-            Scope::ReferentialAction(owner) => Saved::ReferentialAction(self.settings.enter_referential_action(owner)),
-        }))
+    fn enter(&mut self, run_as: RunAs<'_>, routine_id: Option<u32>) -> Result<Entered, SqlError> {
+        self.settings.enter(run_as, routine_id)
     }
 
-    fn leave(&mut self, saved: SavedSettings) {
-        match saved.0 {
-            Saved::Routine(routine, entered) => self.settings.leave_routine(entered, &routine.settings),
-            Saved::Restricted(mark) => self.settings.leave_restricted(&mark, &mut self.parameter_changes),
-            Saved::ReferentialAction(entered) => self.settings.leave_referential_action(entered),
-        }
+    fn leave(&mut self, entered: Entered) {
+        self.settings.leave(entered, &mut self.parameter_changes);
     }
 
     fn plan_nested<'a>(

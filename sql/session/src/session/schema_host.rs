@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
-use sql_context::{SessionBase, SessionView};
+use sql_context::{RunAs, SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::detached::DetachedSessions;
@@ -12,31 +12,25 @@ use sql_execute::dml::insert::InsertPlan;
 use sql_execute::dml::modification::Modification;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
-use sql_schema::{DdlState, Host, IdTranslation, OwnedWork, Scope, TemporaryStore, Work};
+use sql_schema::{DdlState, Host, IdTranslation, OwnedWork, TemporaryStore, Work};
 use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
 
 use super::Session;
 use super::plan::{Plan, Planned};
-use super::settings::{RoutineSettings, SettingsMark};
+use super::settings::Entered;
 use crate::shared::Shared;
 
 /// A session as the host of one DDL statement.
 pub(super) struct SchemaHost<'a> {
     session: &'a mut Session,
     /// The innermost is last.
-    scopes: Vec<EnteredScope>,
+    scopes: Vec<Entered>,
     /// The query of CREATE TABLE AS.
     pub source: Option<Arc<Planned>>,
     /// The types of that query's parameters.
     pub param_types: &'a [PgType],
     _frozen: Option<FrozenCatalog>,
-}
-
-/// The state needed to leave a [`Scope`].
-enum EnteredScope {
-    Restricted(SettingsMark),
-    Settings((RoutineSettings, SettingsMark), Vec<(String, String)>),
 }
 
 impl<'a> SchemaHost<'a> {
@@ -98,25 +92,14 @@ impl Host for SchemaHost<'_> {
         Ok(self.session.settings.show(name)?.to_string())
     }
 
-    fn enter(&mut self, scope: Scope) -> Result<(), SqlError> {
-        let settings = &mut self.session.settings;
-        self.scopes.push(match scope {
-            Scope::Restricted(owner) => EnteredScope::Restricted(settings.enter_restricted(owner)),
-            Scope::Settings { user, values } => {
-                EnteredScope::Settings(settings.enter_routine(user, &values, None)?, values)
-            }
-        });
+    fn enter(&mut self, run_as: RunAs<'_>) -> Result<(), SqlError> {
+        self.scopes.push(self.session.settings.enter(run_as, None)?);
         Ok(())
     }
 
     fn leave(&mut self) {
-        let Session { settings, parameter_changes, .. } = &mut *self.session;
-        match self.scopes.pop().expect("a scope was entered") {
-            EnteredScope::Restricted(mark) => settings.leave_restricted(&mark, parameter_changes),
-            EnteredScope::Settings(entered, values) => {
-                settings.leave_routine(entered, &values);
-            }
-        }
+        let entered = self.scopes.pop().expect("a scope was entered");
+        self.session.settings.leave(entered, &mut self.session.parameter_changes);
     }
 
     fn notice(&mut self, notice: SqlError) {

@@ -3,7 +3,7 @@
 //! A SET is undone when its transaction rolls back, a SET LOCAL when it ends. What each setting takes is said by
 //! [`sql_context::settings`].
 
-mod owner;
+mod run_as;
 mod users;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users
 use sql_error::SqlError;
 use sql_types::TypeSettings;
 
-pub(super) use users::RoutineSettings;
+pub(super) use run_as::Entered;
 
 use crate::connection_limits::ConnectionLimits;
 use crate::shared::Shared;
@@ -51,10 +51,7 @@ pub(super) struct Settings {
     version: u64,
     /// Above that after a routine with settings of its own has returned.
     newest_version: u64,
-    /// The settings that referential actions last ran with, by the OID of the table owner.
-    referential_owners: BTreeMap<u32, RoutineSettings>,
-    /// The settings that routines with a SET clause or SECURITY DEFINER last ran with, by OID.
-    routines: BTreeMap<u32, (Arc<sql_catalog::RoutineDescriptor>, RoutineSettings)>,
+    switches: run_as::SwitchCache,
     /// The last view, and the catalog that it was made for: most transactions see the same, but for their time.
     timeless: Mutex<Option<(Arc<Catalog>, Arc<SessionView>)>>,
 }
@@ -100,8 +97,7 @@ impl Settings {
             first_role: None,
             version: 0,
             newest_version: 0,
-            referential_owners: BTreeMap::new(),
-            routines: BTreeMap::new(),
+            switches: run_as::SwitchCache::default(),
             timeless: Mutex::new(None),
         };
         settings.put_users(Users {

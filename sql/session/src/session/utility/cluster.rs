@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use kv_types::keys::{MAX, MIN};
 use sql_catalog::KeyFormatter;
-use sql_context::{Column, Row};
+use sql_context::{Column, Row, RunAs};
 use sql_error::{SqlError, code};
-use sql_execute::RowStream;
 use sql_execute::check_table::check_table;
+use sql_execute::{Actor, RowStream};
 use sql_parser::{Statement, StatementKind};
 use sql_schema::cluster::{ClockView, NodeView};
 use sql_types::{Datum, Interval, PgType};
@@ -138,15 +138,16 @@ impl Session {
         Ok(Outcome::Rows { columns, rows, tag: RowsTag::Fixed(tag) })
     }
 
-    /// Checks a table and its partitions, each as its owner.
+    /// Checks a table and its partitions. Those inherit its checks, but may have a more privileged owner.
     async fn check_with_partitions(&mut self, name: &ast::ObjectName) -> Result<Vec<Row>, SqlError> {
         let (catalog, mut all) = (self.running(Arc::from([])).catalog, Vec::new());
         for table in catalog.with_partitions(self.shown_table(name)?.id) {
-            let mark = self.settings.enter_restricted(self.user_of(table.owner)?);
+            let role = catalog.user_of(Actor::AtMostOwner(table).role(&catalog, self.settings.base()))?;
+            let entered = self.settings.enter(RunAs::restricted(role), None)?;
             let running = sql_execute::Running { routines: Some(Arc::default()), ..self.running(Arc::from([])) };
             let check = Box::pin(check_table(&running, table));
             let problems = sql_routine::serve(self, running.routines.clone(), &[table.id], check).await;
-            self.settings.leave_restricted(&mark, &mut self.parameter_changes);
+            self.settings.leave(entered, &mut self.parameter_changes);
             all.extend(problems?);
         }
         Ok(all)
