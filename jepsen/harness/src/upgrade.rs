@@ -31,6 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
 
 const GATED_BY_6: &[&str] = &[
+    "CREATE EXTERNAL CONNECTION gated AS 'nodelocal://1/gated'",
     "BACKUP TABLE s1.items INTO 'nodelocal://1/proven' WITH verify_restore",
     "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
      CREATE VIEW any_equal AS SELECT 1 === ANY (ARRAY[1])",

@@ -39,7 +39,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-storage", &["kv-types"]),
     ("sql-extensions", &[]),
     ("sql-catalog", &["kv-types", "txn", "sql-stats", "sql-storage", "sql-extensions"]),
-    ("sql-destination", &["sql-jobs", "sql-catalog"]),
+    ("sql-destination", &["txn", "sql-jobs", "sql-catalog"]),
     ("sql-functions", &["sql-storage", "sql-extensions", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     (

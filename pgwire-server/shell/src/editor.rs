@@ -21,7 +21,8 @@ use crate::splitter::Splitter;
 const HISTORY_ENTRIES: usize = 2_000;
 
 /// Input with one of these stays out of the history.
-const SECRET_MARKERS: [&str; 5] = ["password", "passphrase", "secret", "token=", "s3://"];
+const SECRET_MARKERS: [&str; 8] =
+    ["password", "passphrase", "secret", "token=", "s3://", "postgres://", "postgresql://", "external connection "];
 
 /// Input with one of these may change the names to complete.
 const SCHEMA_MARKERS: [&str; 7] = ["create", "alter", "drop", "restore", "search_path", "\\c", "\\i"];

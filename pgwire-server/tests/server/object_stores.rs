@@ -1,5 +1,6 @@
 //! Backs up to S3 servers that throttle, hang, refuse requests or lack features.
 
+mod connections;
 mod mock;
 
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_catalog::CatalogManager;
-use sql_destination::Destinations;
+use sql_destination::Resolver;
 use sql_error::SqlError;
 use sql_execute::Resources;
 use sql_jobs::Jobs;
@@ -16,6 +16,7 @@ use crate::buffers::Buffers;
 const S3_OPTIONS: Feature = Feature::v6("AWS_USE_PATH_STYLE or AWS_SERVER_ENC_MODE");
 
 /// A node's services. Job kinds and task handlers hold it weakly, because it owns them.
+#[derive(Clone)]
 pub struct Node {
     /// Begins transactions.
     pub database: txn::Database,
@@ -28,7 +29,7 @@ pub struct Node {
     /// Peers and tasks.
     pub resources: Arc<Resources>,
     /// Opens collections.
-    pub destinations: Arc<Destinations>,
+    pub destinations: Resolver,
     /// Limits and accounts for the data files in memory.
     pub buffers: Arc<Buffers>,
     /// The source of unique names.

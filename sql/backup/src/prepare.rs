@@ -87,7 +87,7 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
         if request.scope.is_cluster() {
             roles.require_superuser("back up the cluster")?;
         }
-        sql_destination::authorize(&roles, &request.collection, sql_destination::Usage::Write)?;
+        node.destinations.authorize(&roles, &request.collection, sql_destination::Usage::Write).await?;
 
         let (mut payload, parent) = locate(node, &request).await?;
         let mut manifest = payload.empty_manifest(parent.as_ref());
@@ -98,7 +98,7 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
         crate::privileges::authorize(&node.manager, &selection, manifest.end, request.owner).await?;
         if request.verifies_restore {
             node.cluster.require(VERIFY_RESTORE)?;
-            sql_destination::authorize(&roles, &request.collection, sql_destination::Usage::Read)?;
+            node.destinations.authorize(&roles, &request.collection, sql_destination::Usage::Read).await?;
             crate::privileges::authorize_trial(&catalog, &selection, request.owner)?;
         }
 

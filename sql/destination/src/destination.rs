@@ -19,6 +19,12 @@ use crate::s3::Bucket;
 pub(crate) enum Storage {
     Node(Arc<dyn Backend>),
     Bucket(Arc<Bucket>),
+    Connection(Arc<dyn Alias>),
+}
+
+/// A name for another destination, which is looked up for each request.
+pub(crate) trait Alias: Send + Sync {
+    fn forward<'a>(&'a self, name: &'a str, request: &'a FileRequest) -> BoxFuture<'a, Result<FileResponse, Failure>>;
 }
 
 /// The root directory of a node.
@@ -56,10 +62,10 @@ impl Destination {
         Ok(Destination { prefix: self.resolve(directory)?, ..self.clone() })
     }
 
-    /// Identifies its bucket or node.
+    /// Identifies its bucket, node or connection.
     pub fn store_name(&self) -> String {
         match &self.storage {
-            Storage::Node(_) => self.origin.clone(),
+            Storage::Node(_) | Storage::Connection(_) => self.origin.clone(),
             Storage::Bucket(bucket) => {
                 format!("{} at {}", self.origin, bucket.config.endpoint.as_deref().unwrap_or("AWS"))
             }
@@ -120,6 +126,24 @@ impl Destination {
         })
     }
 
+    /// Runs a request of the [`Alias`] with this name. The paths in it and in its response are relative to this directory.
+    pub(crate) async fn forward(&self, name: &str, request: &FileRequest) -> Result<FileResponse, Failure> {
+        let request = FileRequest { data: request.data.clone(), ..self.request(request.operation(), &request.paths)? };
+        let mut response = self.execute(name, &request).await?;
+
+        response.sizes = response.sizes.iter().map(|(path, size)| (self.relative(path), *size)).collect();
+        response.directories = response.directories.iter().map(|path| self.relative(path)).collect();
+        Ok(response)
+    }
+
+    fn execute<'a>(&'a self, name: &'a str, request: &'a FileRequest) -> BoxFuture<'a, Result<FileResponse, Failure>> {
+        match &self.storage {
+            Storage::Node(backend) => ask_node(name, &**backend, request),
+            Storage::Bucket(bucket) => Box::pin(bucket.execute(name, request)),
+            Storage::Connection(alias) => alias.forward(name, request),
+        }
+    }
+
     fn resolve(&self, name: &str) -> Result<Path, SqlError> {
         let invalid = |_| SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid path {name:?} in \"{self}\""));
         let name = Path::parse(name).map_err(invalid)?;
@@ -139,10 +163,7 @@ impl Destination {
     fn send(&self, request: FileRequest) -> BoxFuture<'_, Result<FileResponse, SqlError>> {
         Box::pin(async move {
             let name = self.to_string();
-            let result = match &self.storage {
-                Storage::Node(backend) => ask_node(&name, &**backend, &request).await,
-                Storage::Bucket(bucket) => bucket.execute(&name, &request).await,
-            };
+            let result = self.execute(&name, &request).await;
 
             let verb = match request.operation() {
                 Operation::Get => "read",

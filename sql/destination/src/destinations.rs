@@ -54,11 +54,11 @@ impl Destinations {
         Destinations { node_id, local, call_node, buckets: Mutex::default() }
     }
 
-    /// Opens a URL without contacting its store. REQUIRES: [`crate::authorize`] has accepted it.
+    /// Opens a URL without contacting its store.
     ///
     /// # Errors
     /// 22023 for an invalid URL.
-    pub fn open(&self, url: &str) -> Result<Destination, SqlError> {
+    pub(crate) fn open(&self, url: &str) -> Result<Destination, SqlError> {
         let Location { place, origin, prefix } = Location::parse(url)?;
         let storage = match place {
             Place::Node(id) if id == self.node_id => Storage::Node(self.local.clone()),

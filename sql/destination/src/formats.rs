@@ -1,7 +1,7 @@
-//! Golden bytes of file requests, keys and encrypted files.
+//! Golden bytes of file requests, keys, encrypted files and connections.
 
-use crate::Key;
 use crate::request::{FileRequest, FileResponse, Operation};
+use crate::{Connection, Key, connection};
 
 #[test]
 fn files() {
@@ -21,4 +21,7 @@ fn files() {
     let key = Key::unlock("passphrase", sealed).unwrap();
     assert_eq!(key.open("name", sealed).unwrap(), "contents");
     golden.bytes("Key", key.to_bytes());
+
+    golden.bytes("connection", connection::key("n").unwrap());
+    golden.json("Connection", Connection { name: "n".into(), url: "u".into(), grantees: [10].into() });
 }

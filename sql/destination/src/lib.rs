@@ -1,7 +1,8 @@
 //! Stores the files of backups in a node's directory or in S3, and encrypts them.
 //!
 //! ```text
-//!   Destinations::open(url) ─▶ Destination ─┬─ s3://bucket/… ──────────────▶ S3
+//!   Resolver::open(url) ─────▶ Destination ─┬─ s3://bucket/… ──────────────▶ S3
+//!                                           ├─ external://name/… ──────────▶ the URL of that Connection
 //!                                           ├─ nodelocal://THIS NODE/… ────▶ Root: a directory, or memory in tests
 //!                                           └─ nodelocal://OTHER NODE/… ───▶ its Destinations::answer
 //! ```
@@ -10,23 +11,28 @@
 //!
 //! Knows nothing of the files' contents.
 
+mod connection;
 mod destination;
 mod destinations;
 mod directory;
 mod encryption;
 mod location;
 mod memory;
+mod postgres_url;
 mod privilege;
 mod request;
+mod resolver;
 mod retry;
 mod s3;
 
+pub use connection::Connection;
 pub use destination::{Destination, Listing};
 pub use destinations::{CallNode, Destinations, Root};
 pub use encryption::{Key, SEAL_OVERHEAD, is_sealed};
 pub use location::needs_version_6;
 pub use memory::MemoryStore;
-pub use privilege::{Usage, authorize};
+pub use privilege::Usage;
+pub use resolver::{Resolver, connection_name};
 pub use retry::Patience;
 
 #[cfg(test)]

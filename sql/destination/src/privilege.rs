@@ -14,11 +14,11 @@ pub enum Usage {
     Write,
 }
 
-/// Checks that a role may use a destination.
+/// Checks that a role may use a URL that names no connection.
 ///
 /// # Errors
 /// 42501; 22023 for an invalid URL.
-pub fn authorize(roles: &EnabledRoles, url: &str, usage: Usage) -> Result<(), SqlError> {
+pub(crate) fn authorize(roles: &EnabledRoles, url: &str, usage: Usage) -> Result<(), SqlError> {
     let (role, name, verb) = match usage {
         Usage::Read => (READ_SERVER_FILES_OID, "pg_read_server_files", "read"),
         Usage::Write => (WRITE_SERVER_FILES_OID, "pg_write_server_files", "write"),

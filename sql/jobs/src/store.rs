@@ -98,7 +98,10 @@ pub(crate) fn key(prefix: &[u8], id: JobId) -> Bytes {
 }
 
 /// Runs and commits a transaction, retrying after conflicts. An ambiguous commit is not retried.
-pub(crate) async fn transact<T, F: Future<Output = Result<T, SqlError>>>(
+///
+/// # Errors
+/// Those of the last attempt.
+pub async fn transact<T, F: Future<Output = Result<T, SqlError>>>(
     database: &Database,
     body: impl Fn(Arc<Transaction>) -> F,
 ) -> Result<T, SqlError> {

@@ -15,6 +15,7 @@ mod call;
 mod cast;
 mod cluster;
 mod comment;
+mod connection;
 mod constraint;
 mod copy;
 mod cursor;
@@ -71,6 +72,7 @@ use sqlparser::tokenizer::Token;
 use self::dialect::Postgres;
 use crate::annotations::Annotations;
 use crate::lexer::{self, END, Lexemes, NUMBER, OTHER_VALUE, Origin, QUOTED_NAME, STRING};
+use crate::secret_urls::quotable;
 use crate::statement::StatementKind;
 
 type Result<T, E = SqlError> = std::result::Result<T, E>;
@@ -255,7 +257,9 @@ impl<'g> Grammar<'g, '_> {
     fn unexpected<T>(&self) -> Result<T> {
         let Postgres { text, lexemes, .. } = self.dialect;
         Err(match (lexemes.bytes(self.parser.index()), &lexemes.error) {
-            (Some(bytes), _) => self.here(SqlError::syntax(format!("syntax error at or near \"{}\"", &text[bytes]))),
+            (Some(bytes), _) => {
+                self.here(SqlError::syntax(format!("syntax error at or near \"{}\"", quotable(text, bytes))))
+            }
             (None, Some(error)) => error.clone(),
             (None, None) => self.here(SqlError::syntax("syntax error at end of input")),
         })

@@ -20,6 +20,8 @@ use sql_error::SqlError;
 use sql_types::unicode;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
+use crate::secret_urls::quotable;
+
 /// The spelling of every string.
 pub(crate) const STRING: &str = "'";
 /// The spelling of every name in quotes.
@@ -177,7 +179,7 @@ impl<'t> Lexer<'t> {
 
     /// 42601 for the token at hand, as far as it was read.
     fn wrong(&self, what: &str) -> SqlError {
-        let message = format!("{what} at or near \"{}\"", &self.text[self.start..self.at]);
+        let message = format!("{what} at or near \"{}\"", quotable(self.text, self.start..self.at));
         placed(SqlError::syntax(message), self.text, self.start)
     }
 

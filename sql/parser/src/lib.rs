@@ -34,6 +34,7 @@
 mod access_statement;
 mod annotations;
 mod backup_statement;
+mod connection_statement;
 mod copy_statement;
 mod cursor_statement;
 pub mod ddl;
@@ -52,6 +53,7 @@ mod region_statement;
 mod routine_statement;
 mod schedule_statement;
 mod schema_object_statement;
+mod secret_urls;
 mod session_statement;
 mod statement;
 mod table_statement;
@@ -63,6 +65,7 @@ mod visit;
 pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
+pub use connection_statement::{ConnectionAction, ConnectionStatement};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
 pub use fingerprint::without_constants;
@@ -87,6 +90,7 @@ pub use routine_statement::{
 };
 pub use schedule_statement::{CreateSchedule, ScheduleStatement};
 pub use schema_object_statement::{MappingChange, ObjectChange, ObjectOption, SchemaObjectStatement};
+pub use secret_urls::without_connection_url;
 pub use session_statement::{Execute, Explain, Explained, Set, TransactionMode};
 pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, TwoPhaseAction,

@@ -14,9 +14,8 @@ use sqlparser::tokenizer::Token;
 
 use crate::lexer::{self, Origin};
 use crate::parse::parse;
+use crate::secret_urls::{MASK, connection_start};
 use crate::statement::Statement;
-
-const MASK: &str = "<redacted>";
 
 /// A name that ends with one of these introduces a secret.
 const KEYWORDS: [&str; 5] = ["password", "passphrase", "secret", "secret_access_key", "session_token"];
@@ -36,7 +35,7 @@ pub fn redact_secrets(text: &str) -> Cow<'_, str> {
     let value = keyword_ends(&lower).filter(|end| *end < lower.len() && !is_listed_column(&lower[*end..])).min();
     // The `@` that ends a URL's credentials may have been truncated.
     let url = lower.find("://").map(|at| at + "://".len());
-    match [role_option, value, url].into_iter().flatten().min() {
+    match [role_option, value, url, connection_start(&lower)].into_iter().flatten().min() {
         Some(start) => Cow::Owned(masked_from(text, start)),
         None => Cow::Borrowed(text),
     }
@@ -63,6 +62,7 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
     let mut redacted = String::with_capacity(text.len());
     let mut copied = 0;
     let mut follows_keyword = false;
+    let mut is_about_connection = false;
     // A secret is being assembled from several strings.
     let mut is_assembling = false;
     for (at, token) in tokens.iter().enumerate() {
@@ -79,7 +79,9 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
             redacted.push_str(&text[bytes]);
         }
 
+        is_about_connection |= lexemes.spelling(at) == "external" && lexemes.spelling(at + 1) == "connection";
         follows_keyword = match &token.token {
+            _ if is_about_connection && lexemes.spelling(at) == "as" => true,
             Token::Word(word) if ends_with_keyword(&word.value) => true,
             _ => follows_keyword && matches!(lexemes.spelling(at), "=" | "=>" | ":=" | "(" | "to"),
         };
@@ -88,7 +90,9 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
 }
 
 fn may_have_secret(lower: &str) -> bool {
-    lower.contains("://") || keyword_ends(lower).next().is_some()
+    lower.contains("://")
+        || (lower.contains("external") && lower.contains("connection"))
+        || keyword_ends(lower).next().is_some()
 }
 
 fn keyword_ends(lower: &str) -> impl Iterator<Item = usize> {
@@ -124,7 +128,7 @@ fn secret_start(text: &str) -> Option<usize> {
         rest if rest.contains('@') => Some(host),
         rest => rest.find('?').map(|query| host + query + 1),
     });
-    value.into_iter().chain(credentials).min()
+    value.into_iter().chain(credentials).chain(connection_start(&lower)).min()
 }
 
 /// Whether a string is a URL, rather than a template or the first part of one.

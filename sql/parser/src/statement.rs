@@ -110,6 +110,8 @@ pub enum StatementKind {
     Jobs(crate::job_statement::JobStatement),
     /// CREATE, SHOW, PAUSE, RESUME or DROP SCHEDULE.
     Schedule(crate::schedule_statement::ScheduleStatement),
+    /// A statement about external connections.
+    Connection(Box<crate::connection_statement::ConnectionStatement>),
     /// `SHOW CLUSTER`.
     ShowCluster,
     /// `CHECK TABLE t`.

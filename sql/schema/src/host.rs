@@ -32,7 +32,7 @@ pub struct SubmittedJob {
 /// An action on the backup schedules and unfinished jobs of roles.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum OwnedWork {
-    /// Lists them. No role gets another schedule until the transaction ends.
+    /// Lists them and the grants on connections, for DROP ROLE. No role gets another schedule until the transaction ends.
     List,
     /// Transfers the schedules, backups and restores.
     Reassign {

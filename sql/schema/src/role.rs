@@ -200,7 +200,7 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
         }
     }
     let work = ddl.host.owned_work(&[role.id], OwnedWork::List).await?;
-    lines.extend(work.iter().map(|name| format!("owner of {name}")));
+    lines.extend(work);
     lines.truncate(LISTED_MAX);
     let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
     if lines.is_empty() { Ok(()) } else { Err(needed(message).detail(lines.join("\n"))) }

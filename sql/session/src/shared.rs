@@ -152,7 +152,7 @@ impl Shared {
             jobs: Jobs::new(database.clone(), Arc::new(job_cluster)),
             buffers: sql_backup::Buffers::new(&resources.memory),
             resources: Arc::new(resources),
-            destinations,
+            destinations: sql_destination::Resolver::new(destinations, database.clone()),
             random: random.clone(),
         });
         let shared = Arc::new(Shared {

@@ -24,17 +24,17 @@ impl Grammar<'_, '_> {
             }
             (_, "schedules") => return Err(SqlError::unsupported(format!("{} SCHEDULES", verb.to_uppercase()))),
             ("create", _) => ScheduleStatement::Create(Box::new(self.create_schedule()?)),
-            ("pause", _) => ScheduleStatement::Pause(Box::new(self.schedule_name()?)),
-            ("resume", _) => ScheduleStatement::Resume(Box::new(self.schedule_name()?)),
-            ("drop", _) => ScheduleStatement::Drop(Box::new(self.schedule_name()?)),
-            _ => ScheduleStatement::Show(Some(Box::new(self.schedule_name()?))),
+            ("pause", _) => ScheduleStatement::Pause(Box::new(self.name_as_text()?)),
+            ("resume", _) => ScheduleStatement::Resume(Box::new(self.name_as_text()?)),
+            ("drop", _) => ScheduleStatement::Drop(Box::new(self.name_as_text()?)),
+            _ => ScheduleStatement::Show(Some(Box::new(self.name_as_text()?))),
         };
         if self.at_end() { Ok(statement) } else { self.unexpected() }
     }
 
     fn create_schedule(&mut self) -> Result<CreateSchedule> {
         let if_not_exists = self.take("if not exists");
-        let label = (if_not_exists || !self.at("for")).then(|| self.schedule_name()).transpose()?;
+        let label = (if_not_exists || !self.at("for")).then(|| self.name_as_text()).transpose()?;
         self.expect("for backup")?;
         let targets = self.backup_targets()?;
         self.expect("into")?;
@@ -64,7 +64,7 @@ impl Grammar<'_, '_> {
     }
 
     /// A number, name, string or parameter.
-    fn schedule_name(&mut self) -> Result<Expr> {
+    pub(super) fn name_as_text(&mut self) -> Result<Expr> {
         let text = match self.token().clone() {
             Token::Number(digits, _) => {
                 self.advance();

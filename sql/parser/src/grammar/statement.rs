@@ -59,6 +59,9 @@ impl Grammar<'_, '_> {
             ("create" | "show" | "pause" | "resume" | "drop", "schedule" | "schedules") if self.peek_nth(2) != "." => {
                 return self.schedule_statement().map(StatementKind::Schedule);
             }
+            _ if self.at_connection_statement() => {
+                return self.connection_statement().map(Box::new).map(StatementKind::Connection);
+            }
             ("alter", "backup") => Err(SqlError::unsupported("ALTER BACKUP [SCHEDULE]")),
             ("comment", _) => return self.comment(),
             ("grant" | "revoke", _) => return self.grant().map(access),

@@ -21,6 +21,9 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "SELECT 'host=a password=zzz', 's3://key:zzz/zzz@bucket'",
         "UPDATE users SET \"Password\" = 'zzz'",
         "BACKUP INTO 's3://bucket?AWS_ACCESS_KEY_ID=zzz&AWS_SECRET_ACCESS_KEY=zzz' WITH encryption_passphrase = 'zzz'",
+        "CREATE EXTERNAL CONNECTION c AS 'postgresql:/ann:zzz@host/db'",
+        "ALTER EXTERNAL\nCONNECTION c 'zzz'",
+        "DO $$ BEGIN ALTER EXTERNAL CONNECTION c AS 'zzz'; END $$",
         "BAKCUP INTO 'daily' WITH encryption_passphrase = zzz",
     ] {
         for end in (0..=text.len()).filter(|end| text.is_char_boundary(*end)) {

@@ -159,7 +159,7 @@ pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> 
         let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
         rows.push([
             text(name.as_str()),
-            text(&*prepared.sql),
+            text(&*sql_parser::without_connection_url(&prepared.sql)),
             types,
             Datum::Bool(prepared.is_from_sql),
             prepared.prepared_micros.map_or(Datum::Null, Datum::TimestampTz),

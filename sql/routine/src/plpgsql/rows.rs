@@ -57,7 +57,9 @@ impl<'a, H: Host> Interpreter<'a, H> {
     }
 
     pub(super) async fn run_source(&mut self, source: &Source, fetch: Fetch) -> Result<StatementResult, SqlError> {
-        let in_statement = |error: SqlError, text: &str| error.context(format!("SQL statement \"{text}\""));
+        let in_statement = |error: SqlError, text: &str| {
+            error.context(format!("SQL statement \"{}\"", sql_parser::without_connection_url(text)))
+        };
         let (text, using) = match source {
             Source::Written(sql) => {
                 let statement = &self.body.statements[*sql];

@@ -1,8 +1,10 @@
-//! A role's schedules and unfinished jobs, for REASSIGN OWNED, DROP OWNED and DROP ROLE.
+//! A role's schedules, unfinished jobs and grants on external connections, for REASSIGN OWNED, DROP OWNED and DROP ROLE.
+
+use std::sync::Arc;
 
 use sql_backup::Node;
-use sql_catalog::Catalog;
-use sql_destination::{Usage, authorize};
+use sql_catalog::{Catalog, EnabledRoles};
+use sql_destination::{Connection, Usage};
 use sql_error::{SqlError, code};
 use sql_jobs::JobStatus;
 use sql_schedule::Definition;
@@ -13,10 +15,12 @@ use txn::Transaction;
 pub(super) async fn apply(
     node: &Node,
     catalog: &Catalog,
-    transaction: &Transaction,
+    transaction: &Arc<Transaction>,
+    actor: &EnabledRoles,
     roles: &[u32],
     action: OwnedWork,
 ) -> Result<Vec<String>, SqlError> {
+    let node = &Node { destinations: node.destinations.within(transaction, actor), ..node.clone() };
     let mut names = apply_to_schedules(node, catalog, transaction, roles, action).await?;
 
     // Outside the transaction, which would otherwise conflict with the checkpoints of every job.
@@ -40,7 +44,33 @@ pub(super) async fn apply(
             names.extend(has_applied.then_some(name));
         }
     }
+
+    match action {
+        OwnedWork::List => {
+            let granted = granted_connections(node, roles).await?;
+            let grants = granted.iter().map(|name| format!("privileges for external connection {name}"));
+            names = names.iter().map(|name| format!("owner of {name}")).chain(grants).collect();
+        }
+        OwnedWork::Drop { .. } if actor.is_superuser => revoke_connections(node, transaction, roles).await?,
+        _ => {}
+    }
     Ok(names)
+}
+
+async fn granted_connections(node: &Node, roles: &[u32]) -> Result<Vec<String>, SqlError> {
+    let mut connections = node.destinations.connections().await?;
+    connections.retain(|connection| roles.iter().any(|role| connection.grantees.contains(role)));
+    Ok(connections.into_iter().map(|connection| connection.name).collect())
+}
+
+async fn revoke_connections(node: &Node, transaction: &Transaction, roles: &[u32]) -> Result<(), SqlError> {
+    for name in granted_connections(node, roles).await? {
+        if let Some(mut connection) = Connection::lock(transaction, &name).await? {
+            connection.grantees.retain(|grantee| !roles.contains(grantee));
+            connection.write(transaction).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn apply_to_schedules(
@@ -64,8 +94,10 @@ async fn apply_to_schedules(
 
         match action {
             OwnedWork::List => {}
-            OwnedWork::Reassign { to } if !may_run(catalog, to, &schedule.definition) => continue,
             OwnedWork::Reassign { to } => {
+                if !may_run(node, &catalog.enabled_roles(to, 0), &schedule.definition).await? {
+                    continue;
+                }
                 sql_schedule::set_owner(transaction, schedule, to).await?;
                 // Otherwise this transaction has created the role.
                 if committed.role(to).is_some() {
@@ -86,10 +118,12 @@ async fn apply_to_schedules(
 }
 
 /// Whether a role may write a schedule's kind of backup. Its tables are reassigned separately in each database.
-fn may_run(catalog: &Catalog, role: u32, definition: &Definition) -> bool {
-    let is_superuser = catalog.role(role).is_some_and(|role| role.is_superuser);
-    let may_write = authorize(&catalog.enabled_roles(role, 0), &definition.collection, Usage::Write).is_ok();
-    may_write && (is_superuser || !definition.scope.is_cluster())
+async fn may_run(node: &Node, roles: &EnabledRoles, definition: &Definition) -> Result<bool, SqlError> {
+    match node.destinations.authorize(roles, &definition.collection, Usage::Write).await {
+        Ok(()) => Ok(roles.is_superuser || !definition.scope.is_cluster()),
+        Err(error) if matches!(error.code, code::INSUFFICIENT_PRIVILEGE | code::UNDEFINED_OBJECT) => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 /// Checks that a role was not dropped while the transaction waited to give it a schedule.

@@ -261,6 +261,10 @@ fn plan(
                 .try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
             None
         }
+        StatementKind::Connection(syntax) => {
+            syntax.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
+            None
+        }
         StatementKind::Backup(backup) => {
             backup.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
             backup.as_of.iter().try_for_each(|time| super::as_of::bind(time, binder).map(drop))?;
@@ -370,6 +374,9 @@ impl Planned {
             Plan::Utility if let StatementKind::Execute(execute) = &**statement.kind => execute.into.is_some(),
             Plan::Utility if let StatementKind::Schedule(syntax) = &**statement.kind => {
                 !matches!(syntax, sql_parser::ScheduleStatement::Show(_))
+            }
+            Plan::Utility if let StatementKind::Connection(syntax) = &**statement.kind => {
+                !matches!(syntax.action, sql_parser::ConnectionAction::Show)
             }
             Plan::Utility => !matches!(
                 statement.ast(),

@@ -223,8 +223,8 @@ impl Host for SchemaHost<'_> {
     ) -> BoxFuture<'a, Result<Vec<String>, SqlError>> {
         let transaction = self.transaction();
         let node = self.session.shared.backups.clone();
-        let catalog = self.session.catalog();
-        Box::pin(async move { super::owned_work::apply(&node, &catalog, &transaction, roles, action).await })
+        let (catalog, actor) = (self.session.catalog(), self.session.roles());
+        Box::pin(async move { super::owned_work::apply(&node, &catalog, &transaction, &actor, roles, action).await })
     }
 
     fn use_temporary_schema(&mut self) -> Result<(), SqlError> {

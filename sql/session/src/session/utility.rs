@@ -2,6 +2,7 @@
 
 pub(super) mod backup;
 mod cluster;
+mod connections;
 mod create_as;
 pub(super) mod explain;
 mod explain_logical;
@@ -43,6 +44,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
         StatementKind::Schedule(syntax) => schedules::columns(syntax),
+        StatementKind::Connection(syntax) => connections::columns(syntax),
         kind => cluster::columns(kind),
     }
 }
@@ -91,6 +93,7 @@ impl Session {
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
             StatementKind::Schedule(syntax) => Box::pin(schedules::run(self, statement, syntax, params)).await,
+            StatementKind::Connection(syntax) => Box::pin(connections::run(self, statement, syntax, params)).await,
             StatementKind::Channel(about_channel) => self.run_channel_statement(about_channel),
             StatementKind::Sessions(about_sessions) => Box::pin(self.run_sessions_statement(*about_sessions)).await,
             StatementKind::Set { set, is_local } => self.set(set, *is_local),

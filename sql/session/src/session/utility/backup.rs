@@ -8,7 +8,7 @@ mod restore;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_backup::{Options, Request, Scope};
+use sql_backup::{Node, Options, Request, Scope};
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
 use sql_context::{CancelToken, Column, Deadline};
@@ -91,7 +91,7 @@ async fn back_up(
     let passphrase = options.text("encryption_passphrase")?;
     options.finish()?;
 
-    let node = session.shared.backups.clone();
+    let node = node_of(session);
     let catalog = match as_of {
         Some(timestamp) => Arc::new(sql_backup::catalog_at(&node.database, timestamp).await?),
         None => session.catalog(),
@@ -116,6 +116,15 @@ async fn back_up(
     let transaction = session.handle().await?.transaction.clone();
     let id = prepared.create(&node, &transaction).await?;
     Ok(job_created(session, id, "BACKUP", is_detached))
+}
+
+/// The node's services, with the external connections that the session's transaction has changed.
+pub(super) fn node_of(session: &Session) -> Arc<Node> {
+    let node = &session.shared.backups;
+    let Some(handle) = &session.open.handle else { return node.clone() };
+
+    let destinations = node.destinations.within(&handle.transaction, &session.roles());
+    Arc::new(Node { destinations, ..Node::clone(node) })
 }
 
 /// Binds a string literal or a parameter.

@@ -13,7 +13,7 @@ use sql_parser::{CreateSchedule, ScheduleStatement, Statement};
 use sql_schedule::{Definition, OnFailure, Recurrence, Schedule};
 use sql_types::{Datum, Interval, PgType, interval, parse_text};
 
-use super::backup::{evaluate_options, evaluate_text};
+use super::backup::{evaluate_options, evaluate_text, node_of};
 use crate::session::owned_work::require_role;
 use crate::session::{Outcome, RowsTag, Session};
 
@@ -177,7 +177,7 @@ fn define(
 
 /// Checks the privileges, the targets and the destination, so that mistakes show before the first run.
 async fn check_backup(session: &mut Session, definition: &Definition, ignores_existing: bool) -> Result<(), SqlError> {
-    let node = session.shared.backups.clone();
+    let node = node_of(session);
     node.require_url_support(&definition.collection)?;
     for table in sql_backup::prepare(&node, definition.request()).await?.confined_tables {
         session.notice(format!("the placement constraints of table \"{table}\" do not apply to its backups"));

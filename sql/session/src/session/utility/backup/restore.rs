@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_backup::Chain;
 use sql_context::Column;
-use sql_destination::{Usage, authorize};
+use sql_destination::Usage;
 use sql_error::SqlError;
 use sql_execute::RowStream;
 use sql_jobs::NewJob;
@@ -12,7 +12,7 @@ use sql_parser::{BackupTargets, Statement};
 use sql_restore::RestoreOptions;
 use sql_types::{Datum, PgType};
 
-use super::{Arguments, job_created, take_detached};
+use super::{Arguments, job_created, node_of, take_detached};
 use crate::session::{Outcome, RowsTag, Session};
 
 pub(super) async fn restore(
@@ -26,13 +26,13 @@ pub(super) async fn restore(
     let as_of = arguments.as_of;
     let chain = open_chain(session, arguments).await?;
 
-    let (node, view) = (session.shared.backups.clone(), session.view());
+    let (node, view) = (node_of(session), session.view());
     let (job, notices) = sql_restore::prepare(&node, &view, chain, targets, as_of, options).await?;
     notices.into_iter().for_each(|notice| session.notice(notice));
 
     let description = sql_parser::redacted_statement(statement).into_owned();
     let transaction = session.handle().await?.transaction.clone();
-    let id = sql_restore::create_job(&node, &transaction, NewJob { description, ..job }).await?;
+    let id = sql_restore::create_job(&session.shared.backups, &transaction, NewJob { description, ..job }).await?;
     Ok(job_created(session, id, "RESTORE", is_detached))
 }
 
@@ -40,7 +40,8 @@ pub(super) async fn show_backup(session: &mut Session, mut arguments: Arguments)
     let checks_files = arguments.options.flag("check_files")?;
     let chain = open_chain(session, arguments).await?;
     if checks_files {
-        let notices = sql_restore::verify(&session.shared.backups, &chain).await?;
+        let node = node_of(session);
+        let notices = sql_restore::verify(&node, &chain).await?;
         notices.into_iter().for_each(|notice| session.notice(format!("in a restore: {notice}")));
     }
 
@@ -50,9 +51,10 @@ pub(super) async fn show_backup(session: &mut Session, mut arguments: Arguments)
 
 pub(super) async fn show_backups(session: &mut Session, arguments: Arguments) -> Result<Outcome, SqlError> {
     arguments.options.finish()?;
-    authorize(&session.roles(), &arguments.collection, Usage::Read)?;
+    let (node, roles) = (node_of(session), session.roles());
+    node.destinations.authorize(&roles, &arguments.collection, Usage::Read).await?;
 
-    let paths = sql_backup::list(&session.shared.backups, &arguments.collection).await?;
+    let paths = sql_backup::list(&node, &arguments.collection).await?;
     let rows = RowStream::few(Vec::from_iter(paths.into_iter().map(|path| vec![Datum::Text(path)])));
     Ok(Outcome::Rows { columns: path_columns(), rows, tag: RowsTag::Fixed("SHOW") })
 }
@@ -70,8 +72,9 @@ async fn open_chain(session: &mut Session, arguments: Arguments) -> Result<Chain
     let Arguments { collection, subdirectory, mut options, .. } = arguments;
     let passphrase = options.text("encryption_passphrase")?;
     options.finish()?;
-    authorize(&session.roles(), &collection, Usage::Read)?;
+    let (node, roles) = (node_of(session), session.roles());
+    node.destinations.authorize(&roles, &collection, Usage::Read).await?;
 
     let subdirectory = subdirectory.as_deref().unwrap_or(sql_backup::LATEST);
-    Chain::open(&session.shared.backups, &collection, subdirectory, passphrase.as_deref()).await
+    Chain::open(&node, &collection, subdirectory, passphrase.as_deref()).await
 }
