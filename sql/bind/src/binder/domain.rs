@@ -53,6 +53,10 @@ impl Binder<'_> {
             ty.collation = to.collation;
         }
         match self.constraints_of(to.declared())? {
+            // As in PostgreSQL, a role that only copies a value does not run the domain's functions.
+            Some(constraints) if constraints.calls_routines() && self.is_stored_as(&value, to) => {
+                self.relabel(value, ty)
+            }
             Some(constraints) => {
                 self.calls_routines |= constraints.calls_routines();
                 Ok(Expr::new(Op::Constrain(constraints), vec![value], ty))
@@ -60,6 +64,13 @@ impl Binder<'_> {
             None if to.domain.is_some() => self.relabel(value, ty),
             None => Ok(value),
         }
+    }
+
+    /// Whether a value is a stored column of this very type, and so was checked when it was written.
+    fn is_stored_as(&self, value: &Expr, ty: &Type) -> bool {
+        let origin = value.as_column().and_then(|id| self.columns.get(id)?.origin.as_ref());
+        let column = origin.filter(|(table, _)| !table.is_plain_view()).and_then(|(table, at)| table.columns.get(*at));
+        value.ty.declared() == ty.declared() && column.is_some_and(|own| own.full_type().declared() == ty.declared())
     }
 
     /// What the domains in a declared type demand; `None` if they demand nothing.
