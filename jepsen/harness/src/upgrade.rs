@@ -32,6 +32,9 @@ const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
 
 const GATED_BY_6: &[&str] = &[
     "CREATE EXTERNAL CONNECTION gated AS 'nodelocal://1/gated'",
+    "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
+    "GRANT SET ON PARAMETER session_replication_role TO pg_monitor",
+    "ALTER ROLE ALL SET app.upgraded = on",
     "BACKUP TABLE s1.items INTO 'nodelocal://1/proven' WITH verify_restore",
     "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
      CREATE VIEW any_equal AS SELECT 1 === ANY (ARRAY[1])",

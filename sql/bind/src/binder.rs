@@ -4,6 +4,7 @@ mod aggregate;
 mod array;
 mod assigned_value;
 mod builder;
+mod built_in_rights;
 mod call;
 mod coerce;
 mod collation;

@@ -9,6 +9,7 @@ use crate::definition::StoredDefinition;
 
 mod acl;
 mod aggregate;
+mod built_in_acl;
 mod column;
 mod constraint;
 mod deep_jsonb;
@@ -37,6 +38,7 @@ mod view;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
 pub use aggregate::{AggregateDefinition, AggregateMode, OperatorDefinition};
+pub use built_in_acl::{BuiltIn, BuiltInAcls};
 pub use column::{ColumnDescriptor, Identity};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
@@ -135,6 +137,9 @@ pub struct DatabaseDescriptor {
     /// What is granted on the objects that are made in it.
     #[serde(rename = "default_privileges", default, skip_serializing_if = "Vec::is_empty")]
     pub default_privileges: Vec<DefaultPrivileges>,
+    /// The privileges on built-in objects in it.
+    #[serde(rename = "built_in_acls", default, skip_serializing_if = "BuiltInAcls::is_empty")]
+    pub built_in_acls: BuiltInAcls,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
@@ -362,6 +367,7 @@ impl DatabaseDescriptor {
             acl: Acl::default(),
             settings: Vec::new(),
             default_privileges: Vec::new(),
+            built_in_acls: BuiltInAcls::default(),
             locale: Locale::default(),
             connection_limit: None,
             template_flag: None,

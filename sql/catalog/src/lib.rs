@@ -104,6 +104,7 @@ pub use descriptor::{
     PUBLIC, PolicyDescriptor, Privileges, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity,
     SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
+pub use descriptor::{BuiltIn, BuiltInAcls};
 pub use descriptor::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };

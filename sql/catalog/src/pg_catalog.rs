@@ -4,6 +4,8 @@
 //! `sql-pg-catalog`, above the binder, builds the tables' rows and prints definitions.
 
 mod acl_item;
+mod built_in_function;
+mod built_in_object;
 pub mod builtin;
 pub mod comments;
 pub mod context;
@@ -17,6 +19,7 @@ mod statistics_function;
 
 pub use crate::operator_class::{OperatorClass, input_type};
 pub use acl_item::{acl_item_in, acl_text};
+pub use built_in_function::BuiltInFunction;
 pub use builtin::{Operator, operators};
 pub use context::{Context, Precedence};
 pub use extent::{Counted, Extent, SizeFunction};

@@ -3,6 +3,7 @@
 //! All maps are persistent B-trees. A clone takes constant time, a change copies one path, and comparing two related
 //! versions skips the subtrees that they share.
 
+mod built_in_access;
 mod constants;
 mod current_access;
 mod dependencies;

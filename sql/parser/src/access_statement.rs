@@ -18,6 +18,8 @@ pub enum AccessStatement {
     DropRoles { roles: Vec<Owner>, if_exists: bool },
     /// `ALTER ROLE role [IN DATABASE database] change`, `ALTER DATABASE database change`.
     Configure { role: Option<Owner>, database: Option<Ident>, change: SettingChange },
+    /// `ALTER ROLE ALL [IN DATABASE database] change`.
+    ConfigureAllRoles { database: Option<Ident>, change: SettingChange },
     /// `GRANT role, … TO member, … [WITH ADMIN OPTION]`, `REVOKE [ADMIN OPTION FOR] role, … FROM member, …`.
     Membership { roles: Vec<Owner>, change: GrantClauses },
     /// `GRANT … ON objects TO …`, `REVOKE … ON objects FROM …`.

@@ -200,4 +200,6 @@ pub enum ObjectClass {
     Aggregate,
     Operator,
     Type,
+    Language,
+    Parameter,
 }

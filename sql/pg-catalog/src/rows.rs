@@ -5,6 +5,7 @@
 
 mod aggregate;
 mod attribute;
+mod built_in_acl;
 mod cluster;
 mod comment;
 mod constraint;
@@ -81,13 +82,18 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
     };
     let of_extensions = extension::maker(table).into_iter().flat_map(|make| make(table, context));
     let built_in = objects::built_in_rows(table).unwrap_or_else(|| builtin::rows(table));
-    built_in.iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect()
+    let mut all: Vec<Cow<'static, [Datum]>> =
+        built_in.iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect();
+    built_in_acl::fill(table, context, &mut all);
+    all
 }
 
 /// The rows of a table that depends on neither the catalog, the session nor the cluster.
 pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
-    let is_constant =
-        table.kind == 'r' && lookup_maker(table).is_none() && maker(table).or(extension::maker(table)).is_none();
+    let is_constant = table.kind == 'r'
+        && table.name != "pg_language"
+        && lookup_maker(table).is_none()
+        && maker(table).or(extension::maker(table)).is_none();
     is_constant.then(|| builtin::rows(table))
 }
 
@@ -167,7 +173,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_rewrite" => relation::pg_rewrite,
         "pg_sequences" => sequence::pg_sequences,
         "pg_namespace" => cluster::pg_namespace,
-        "pg_init_privs" => cluster::pg_init_privs,
+        "pg_init_privs" => built_in_acl::pg_init_privs,
+        "pg_parameter_acl" => built_in_acl::pg_parameter_acl,
         "pg_database" => cluster::pg_database,
         "pg_roles" => roles::pg_roles,
         "pg_authid" => roles::pg_authid,

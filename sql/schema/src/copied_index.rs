@@ -45,11 +45,8 @@ pub async fn open_as_owner(
 
     // The settings that the owner would log in with.
     let database_id = catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id);
-    let mut settings = catalog.database_by_id(database_id).map(|found| found.settings.clone()).unwrap_or_default();
-    for scope in [0, database_id] {
-        let own = catalog.role(table.owner).into_iter().flat_map(|role| &role.settings);
-        settings.extend(own.filter(|(id, ..)| *id == scope).map(|(_, name, value)| (name.clone(), value.clone())));
-    }
+    let stored = catalog.login_settings(table.owner, database_id);
+    let mut settings = Vec::from_iter(stored.map(|(name, value)| (name.clone(), value.clone())));
     settings.retain(|(name, _)| applies_to_jobs(name));
     settings.push(("default_transaction_read_only".to_owned(), "on".to_owned()));
 

@@ -144,6 +144,7 @@ async fn remove(ddl: &mut Ddl<'_>, plan: &DropPlan) -> Result<(), SqlError> {
     }
     for id in others {
         forget_default_privileges(ddl, id).await?;
+        forget_member_privileges(ddl, id).await?;
         delete(ddl, id).await?;
     }
     Ok(())
@@ -164,6 +165,20 @@ async fn forget_default_privileges(ddl: &mut Ddl<'_>, id: u32) -> Result<(), Sql
     let Some(mut database) = database.map(|database| DatabaseDescriptor::clone(database)) else { return Ok(()) };
 
     if database.default_privileges.extract_if(.., |entry| entry.schema_id == id).count() > 0 {
+        ddl.put_descriptor(Descriptor::Database(database)).await?;
+    }
+    Ok(())
+}
+
+/// The privileges on an extension's functions, types and views are stored with its database too.
+async fn forget_member_privileges(ddl: &mut Ddl<'_>, id: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let Some(Descriptor::Extension(extension)) = catalog.descriptor(id) else { return Ok(()) };
+    let database_id = catalog.schema_by_id(extension.schema_id).map_or(ddl.activity.database_id, |own| own.database_id);
+    let Some(Descriptor::Database(mut database)) = catalog.descriptor(database_id) else { return Ok(()) };
+
+    let name = Some(extension.name.as_str());
+    if database.built_in_acls.0.extract_if(.., |(object, _)| object.extension() == name).count() > 0 {
         ddl.put_descriptor(Descriptor::Database(database)).await?;
     }
     Ok(())

@@ -35,7 +35,7 @@ use crate::policy::put_policy;
 use crate::region::database::alter_regions;
 use crate::reindex;
 use crate::reshape;
-use crate::role::{alter_role, configure, create_role, drop_roles, grant_roles, rename_role};
+use crate::role::{alter_role, configure, configure_all_roles, create_role, drop_roles, grant_roles, rename_role};
 use crate::routine::{alter_routine, create_routine, drop_routines};
 use crate::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
 use crate::schema_usage::require_schema_usage;
@@ -236,6 +236,9 @@ async fn run_access_statement(ddl: &mut Ddl<'_>, about: &AccessStatement) -> Res
         AccessStatement::DropRoles { roles, if_exists } => drop_roles(ddl, roles, *if_exists).await,
         AccessStatement::Configure { role, database, change } => {
             configure(ddl, role.as_ref(), database.as_ref(), change).await
+        }
+        AccessStatement::ConfigureAllRoles { database, change } => {
+            configure_all_roles(ddl, database.as_ref(), change).await
         }
         AccessStatement::Membership { roles, change } => {
             grant_roles(ddl, roles, change).await.and(done(format!("{} ROLE", verb(change))))

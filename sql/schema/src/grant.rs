@@ -4,20 +4,29 @@
 //!
 //! Source: PostgreSQL 15 manual on these statements.
 
-use sql_bind::{find_type_named, name_parts, normalize};
+mod objects;
+
+use kv_types::version::Feature;
+use sql_bind::normalize;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    Acl, AclItem, DefaultPrivileges, Descriptor, ObjectKind, PUBLIC, Privileges, RelationRef, Securable, grant, revoke,
+    Acl, AclItem, BuiltIn, DefaultPrivileges, Descriptor, ObjectKind, PUBLIC, Privileges, SUPERUSER_OID, Securable,
+    grant, revoke,
 };
 use sql_error::{SqlError, code};
 use sql_parser::{GrantClauses, GrantObjects, NamedPrivilege, ObjectClass};
-use sqlparser::ast::{Ident, ObjectName, Owner};
+use sqlparser::ast::{Ident, Owner};
 
+use self::objects::{Target, find_targets};
 use crate::context::{CommandTag, Ddl, done};
-use crate::names::resolve;
 use crate::ownership::{grantees, own_role, role_of, unsaid};
-use crate::routine::routine_named;
-use crate::schema::{database_named, own_database, schema_named};
+use crate::schema::{own_database, schema_named};
+
+const BUILT_IN_ACLS: Feature = Feature::v6("a privilege on a built-in object or a parameter");
+
+/// A changed descriptor, and the warnings for the client.
+type Changed = (Descriptor, Vec<SqlError>);
+type Change<'a> = dyn Fn(&Ddl<'_>, Descriptor) -> Result<Changed, SqlError> + Sync + 'a;
 
 /// Privileges on an object or on the named column, and whether they were written as ALL.
 type Wanted = (Option<String>, Privileges, bool);
@@ -38,127 +47,125 @@ pub(crate) async fn grant_privileges(
     {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
     }
-    for id in granted_objects(ddl, class, objects).await? {
-        // A dry run first: a role that may grant nothing must not take a lock.
-        let Some(old) = ddl.catalog().descriptor(id) else { continue };
-        let (new, mut warnings) = with_privileges(ddl, old.clone(), named, change)?;
-        let is_owner = old.securable().is_some_and(|object| ddl.roles().has(object.owner));
-        if (is_owner || new != old)
-            && let Some(object) = ddl.descriptor_to_change(id).await?
-        {
-            let new;
-            (new, warnings) = with_privileges(ddl, object, named, change)?;
-            ddl.put_descriptor(new).await?;
+
+    let mut built_ins = Vec::new();
+    for target in find_targets(ddl, class, objects, change.is_grant)? {
+        match target {
+            Target::Descriptor(id) => {
+                let owner = ddl.catalog().descriptor(id).and_then(|old| Some(old.securable()?.owner));
+                let is_owner = owner.is_some_and(|owner| ddl.roles().has(owner));
+                change_descriptor(ddl, id, is_owner, &|ddl, old| with_privileges(ddl, old, named, change)).await?;
+            }
+            Target::BuiltIn(object) => built_ins.push(object),
         }
-        warnings.into_iter().for_each(|warning| ddl.warning(warning));
     }
+    if built_ins.is_empty() {
+        return Ok(());
+    }
+
+    ddl.node.cluster.require(BUILT_IN_ACLS)?;
+    let id = if class == ObjectClass::Parameter { SUPERUSER_OID } else { ddl.activity.database_id };
+    let is_owner = ddl.roles().has(SUPERUSER_OID);
+    change_descriptor(ddl, id, is_owner, &|ddl, old| with_built_in_privileges(ddl, old, &built_ins, named, change))
+        .await
+}
+
+async fn change_descriptor(ddl: &mut Ddl<'_>, id: u32, is_owner: bool, change: &Change<'_>) -> Result<(), SqlError> {
+    // A dry run first: a role that may grant nothing must not take a lock.
+    let Some(old) = ddl.catalog().descriptor(id) else { return Ok(()) };
+    let (new, mut warnings) = change(ddl, old.clone())?;
+
+    if (is_owner || new != old)
+        && let Some(object) = ddl.descriptor_to_change(id).await?
+    {
+        let new;
+        (new, warnings) = change(ddl, object)?;
+        ddl.put_descriptor(new).await?;
+    }
+    warnings.into_iter().for_each(|warning| ddl.warning(warning));
     Ok(())
 }
 
-/// The OIDs of the statement's objects.
-async fn granted_objects(ddl: &mut Ddl<'_>, class: ObjectClass, objects: &GrantObjects) -> Result<Vec<u32>, SqlError> {
-    let (context, mut ids) = (ddl.context(), Vec::new());
-    match objects {
-        GrantObjects::Named(names) => {
-            return names.iter().map(|name| granted_object(ddl, &context, class, name)).collect();
-        }
-        GrantObjects::Routines(names) => {
-            return names.iter().map(|name| routine_named(ddl, name).map(|routine| routine.id)).collect();
-        }
-        GrantObjects::InSchemas(schemas) => {
-            let catalog = &context.catalog;
-            let is_such = |id: &u32| match (class, catalog.routine(*id)) {
-                (ObjectClass::Table, _) => catalog.table(*id).is_some(),
-                (ObjectClass::Sequence, _) => catalog.sequence(*id).is_some(),
-                (_, routine) => routine.is_some_and(|routine| {
-                    routine.operator.is_none()
-                        && (class == ObjectClass::Routine || routine.is_procedure == (class == ObjectClass::Procedure))
-                }),
-            };
-            for schema in schemas {
-                let schema = schema_named(ddl, &normalize(schema))?;
-                catalog.require_schema_usage(&ddl.roles(), schema.id)?;
-                ids.extend(catalog.contents_of(schema.id).filter(is_such));
-            }
-        }
-    }
-    Ok(ids)
-}
-
-fn granted_object(
-    ddl: &Ddl<'_>,
-    Context { catalog, session }: &Context,
-    class: ObjectClass,
-    name: &ObjectName,
-) -> Result<u32, SqlError> {
-    let parts = name_parts(name)?;
-    let own = parts.join(".");
-    match class {
-        ObjectClass::Database | ObjectClass::Schema if parts.len() > 1 => {
-            Err(SqlError::syntax(format!("improper qualified name: {own}")))
-        }
-        ObjectClass::Database => database_named(ddl, &own).map(|database| database.id),
-        ObjectClass::Schema => schema_named(ddl, &own).map(|schema| schema.id),
-        ObjectClass::Type => match find_type_named(catalog, session, &parts)? {
-            Some(ty) if ty.is_array() => {
-                Err(SqlError::new(code::INVALID_GRANT_OPERATION, "cannot set privileges of array types"))
-            }
-            Some(ty) if ty.relation().is_some() => {
-                Err(SqlError::unsupported("a privilege on the row type of a relation"))
-            }
-            Some(ty) if ty.is_from_extension() => Err(SqlError::unsupported("a privilege on an extension's type")),
-            Some(ty) => Ok(ty.oid()),
-            None if sql_types::from_sql_name(&own).is_some() => {
-                Err(SqlError::unsupported("a privilege on a built-in type"))
-            }
-            None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{own}\" does not exist"))),
-        },
-        _ => match resolve(catalog, session, name)?.0 {
-            Some(RelationRef::Sequence(id)) => Ok(id),
-            Some(RelationRef::Table(id)) if class == ObjectClass::Table => Ok(id),
-            Some(_) => {
-                let kind = if class == ObjectClass::Table { "table" } else { "sequence" };
-                Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{own}\" is not a {kind}")))
-            }
-            None if parts[0].starts_with("pg_") || parts[0] == "information_schema" => {
-                Err(SqlError::unsupported("a privilege on a system table"))
-            }
-            None => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{own}\" does not exist"))),
-        },
-    }
-}
-
-/// The object with its new privileges, and the warnings for the client.
 fn with_privileges(
     ddl: &Ddl<'_>,
     mut object: Descriptor,
     named: &[NamedPrivilege],
     change: &GrantClauses,
-) -> Result<(Descriptor, Vec<SqlError>), SqlError> {
-    let (old, grantees, mut warnings) = (object.clone(), grantees_of(ddl, change)?, Vec::new());
-    let Some(whole) = old.securable() else { return Ok((object, warnings)) };
-    let (table, roles) = (if let Descriptor::Table(table) = &old { Some(table) } else { None }, ddl.roles());
+) -> Result<Changed, SqlError> {
+    let mut warnings = Vec::new();
+    let Some(whole) = object.securable() else { return Ok((object, warnings)) };
+    let mut columns = Vec::new();
+    if let Descriptor::Table(table) = &object {
+        columns.extend(table.columns.iter().map(|own| (own.is_nameable().then_some(&*own.name), own.acl.clone())));
+    }
+
+    let acls = changed_acls(ddl, whole, &columns, named, change, &mut warnings)?;
+    object.acls_mut().into_iter().zip(acls).for_each(|(old, new)| *old = new);
+    Ok((object, warnings))
+}
+
+/// `holder` is the descriptor that stores the ACLs of these objects.
+fn with_built_in_privileges(
+    ddl: &Ddl<'_>,
+    mut holder: Descriptor,
+    objects: &[BuiltIn],
+    named: &[NamedPrivilege],
+    change: &GrantClauses,
+) -> Result<Changed, SqlError> {
+    let stored = holder.built_in_acls_mut().ok_or_else(|| SqlError::internal("expected a database or a role"))?;
+    let mut warnings = Vec::new();
+
+    for object in objects {
+        let acl_of = |part: &BuiltIn| stored.get(part).cloned().unwrap_or_else(|| part.initial_acl());
+        let columns = object.columns();
+        let column_acls = Vec::from_iter(columns.iter().map(|(name, column)| (Some(*name), acl_of(column))));
+        let acls = changed_acls(ddl, object.securable(&acl_of(object)), &column_acls, named, change, &mut warnings)?;
+
+        // A role without grant options must not turn a default ACL into a stored one.
+        let parts = std::iter::once(object.clone()).chain(columns.into_iter().map(|(_, column)| column));
+        for (part, acl) in parts.zip(acls) {
+            if stored.get(&part).is_some() || matches!(part, BuiltIn::Column(..)) || ddl.roles().has(SUPERUSER_OID) {
+                stored.set(part, acl);
+            }
+        }
+    }
+    Ok((holder, warnings))
+}
+
+/// The new ACLs of an object and then of its columns. A column has no name here if statements cannot name it.
+fn changed_acls(
+    ddl: &Ddl<'_>,
+    whole: Securable<'_>,
+    columns: &[(Option<&str>, Acl)],
+    named: &[NamedPrivilege],
+    change: &GrantClauses,
+    warnings: &mut Vec<SqlError>,
+) -> Result<Vec<Acl>, SqlError> {
+    let grantees = grantees_of(ddl, change)?;
+    let roles = ddl.roles();
+    let mut acls = Vec::from_iter(std::iter::once(whole.acl).chain(columns.iter().map(|(_, acl)| acl)).cloned());
+
     for (column, privileges, is_all) in wanted(named, whole.kind)? {
         let position = column.map(|name| {
-            let missing = || {
-                SqlError::new(
-                    code::UNDEFINED_COLUMN,
-                    format!("column \"{name}\" of relation \"{}\" does not exist", whole.name),
-                )
-            };
-            table
-                .and_then(|table| table.columns.iter().position(|own| own.name == name && own.is_nameable()))
-                .ok_or_else(missing)
+            columns.iter().position(|(own, _)| *own == Some(name.as_str())).ok_or_else(|| {
+                let message = format!("column \"{name}\" of relation \"{}\" does not exist", whole.name);
+                SqlError::new(code::UNDEFINED_COLUMN, message)
+            })
         });
         let position = position.transpose()?;
-        let of_column = table.zip(position).map(|(table, at)| table.securable_column(&table.columns[at]));
+        let of_column = position.map(|at| Securable { kind: ObjectKind::Column, acl: &columns[at].1, ..whole });
         let lists = Vec::from_iter(of_column.into_iter().chain([whole]));
         if !roles.has(whole.owner) && lists.iter().all(|list| roles.privileges_on(*list).is_empty()) {
             return Err(whole.denied());
         }
+
         let (grantor, allowed) = best_grantor(ddl, &lists, privileges);
         warnings.extend(shortfall(change.is_grant, whole.name, allowed.is_empty(), allowed != privileges && !is_all));
-        for (at, acl) in object.acls_mut().into_iter().enumerate() {
+        let skips_columns =
+            !columns.is_empty() && !allowed.is_empty() && !allowed.has_any(ObjectKind::Column.privileges());
+        warnings.extend(shortfall(false, whole.name, is_all && !change.is_grant && skips_columns, false));
+
+        for (at, acl) in acls.iter_mut().enumerate() {
             // Revoking on a table also revokes on its columns.
             if at == position.map_or(0, |position| position + 1) || (position.is_none() && !change.is_grant) {
                 let kind = if at == 0 { whole.kind } else { ObjectKind::Column };
@@ -168,7 +175,7 @@ fn with_privileges(
             }
         }
     }
-    Ok((object, warnings))
+    Ok(acls)
 }
 
 fn grantees_of(ddl: &Ddl<'_>, change: &GrantClauses) -> Result<Vec<u32>, SqlError> {
@@ -211,7 +218,7 @@ pub(crate) async fn alter_default_privileges(
         ObjectClass::Sequence => ObjectKind::Sequence,
         ObjectClass::Type => ObjectKind::Type,
         ObjectClass::Schema if schemas.is_empty() => ObjectKind::Schema,
-        ObjectClass::Schema | ObjectClass::Database => {
+        ObjectClass::Schema | ObjectClass::Database | ObjectClass::Language | ObjectClass::Parameter => {
             return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
         }
         ObjectClass::Function

@@ -146,6 +146,8 @@ impl Ddl<'_> {
         if self.catalog().database_by_id(id).is_some() {
             self.begin_ddl_of(CatalogPart::Databases).await?;
             self.begin_ddl_of(CatalogPart::Database(id)).await?;
+        } else if self.catalog().role(id).is_some() {
+            self.begin_ddl_of(CatalogPart::Databases).await?;
         } else {
             self.lock_tables(&[id], self.lock_mode).await?;
         }

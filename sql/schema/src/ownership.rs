@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID,
+    Acl, Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID,
     Securable, WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_error::{SqlError, code};
@@ -95,8 +95,9 @@ async fn owners_and_objects(
         return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message));
     }
     let catalog = ddl.catalog();
-    let databases = catalog.databases().map(|database| database.id);
-    let all = objects_in(&catalog, ddl.activity.database_id).chain(databases).filter_map(|id| catalog.descriptor(id));
+    // The bootstrap superuser stores the privileges on parameters.
+    let shared = catalog.databases().map(|database| database.id).chain([SUPERUSER_OID]);
+    let all = objects_in(&catalog, ddl.activity.database_id).chain(shared).filter_map(|id| catalog.descriptor(id));
     let concerned = all
         .filter_map(|mut object| object.named_roles().iter().any(|role| ids.contains(role)).then_some(object))
         .collect();
@@ -144,16 +145,26 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
 
 /// Revokes a role's privileges on an object, if the current user granted them or owns the object.
 fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), SqlError> {
-    let (Some(owner), roles) = (object.securable().map(|object| object.owner), ddl.roles()) else { return Ok(()) };
-    for items in object.acls_mut().into_iter().filter_map(|acl| acl.0.as_mut()).filter(|_| role != owner) {
-        for item in items
-            .clone()
-            .into_iter()
-            .filter(|item| item.grantee == role && (roles.has(owner) || roles.has(item.grantor)))
-        {
-            revoke(items, item, owner, true)?;
+    let roles = ddl.roles();
+    let revoke_in = |acl: &mut Acl, owner: u32| -> Result<(), SqlError> {
+        let Some(items) = acl.0.as_mut().filter(|_| role != owner) else { return Ok(()) };
+        for item in items.clone() {
+            if item.grantee == role && (roles.has(owner) || roles.has(item.grantor)) {
+                revoke(items, item, owner, true)?;
+            }
         }
+        Ok(())
+    };
+
+    if [ddl.activity.database_id, SUPERUSER_OID].contains(&object.id())
+        && let Some(built_in) = object.built_in_acls_mut()
+    {
+        built_in.0.iter_mut().try_for_each(|(_, acl)| revoke_in(acl, SUPERUSER_OID))?;
+        built_in.prune();
     }
+
+    let Some(owner) = object.securable().map(|object| object.owner) else { return Ok(()) };
+    object.acls_mut().into_iter().try_for_each(|acl| revoke_in(acl, owner))?;
     match object {
         Descriptor::Table(table) if roles.has(owner) => table.row_security.policies.retain_mut(|policy| {
             policy.roles.retain(|own| *own != role);

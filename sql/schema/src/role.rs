@@ -2,6 +2,7 @@
 //!
 //! Source: PostgreSQL 15 manual on these statements, also for who may use them.
 
+use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
 use sql_context::settings::{Settings, names_user, shown_name};
@@ -16,6 +17,8 @@ use crate::ownership::{objects_in, role_of};
 use crate::password::Verifier;
 use crate::schema::{database_named, database_to_change};
 use crate::setting_value::{dotted_name, parse_connection_limit, setting_value};
+
+const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
 
 /// The maximum number of dependent objects that an error of DROP ROLE lists.
 const LISTED_MAX: usize = 100;
@@ -170,6 +173,21 @@ pub(crate) async fn drop_roles(ddl: &mut Ddl<'_>, roles: &[Owner], if_exists: bo
     done("DROP ROLE")
 }
 
+/// Describes the references of a descriptor to a role.
+fn uses_of_role(ddl: &Ddl<'_>, mut object: Descriptor, role: u32) -> Vec<String> {
+    let built_in = object.built_in_acls_mut().map(std::mem::take).unwrap_or_default();
+    let granted = built_in.0.iter().filter(|(_, acl)| acl.mentions(role)).take(LISTED_MAX);
+    let mut lines = Vec::from_iter(granted.map(|(own, _)| format!("privileges for {}", own.describe(&ddl.context()))));
+
+    if object.named_roles().contains(&role)
+        && let Some(object) = object.securable()
+    {
+        let relation = if object.owner == role { "owner of" } else { "privileges for" };
+        lines.push(format!("{relation} {} {}", object.word, object.name));
+    }
+    lines
+}
+
 async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(), SqlError> {
     let session = ddl.view();
     if [&session.users.authenticated, &session.users.session, session.user()].iter().any(|user| user.id == role.id) {
@@ -185,20 +203,11 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
         ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
         let catalog = ddl.catalog();
         let all = objects_in(&catalog, database.id).chain([database.id]).filter_map(|id| catalog.descriptor(id));
-        for object in all.filter_map(|mut object| object.named_roles().contains(&role.id).then_some(object)) {
-            let place = if database.id == session.database_id {
-                String::new()
-            } else {
-                format!(" in database {}", database.name)
-            };
-            let how = |owner| if owner == role.id { "owner of" } else { "privileges for" };
-            lines.extend(
-                object
-                    .securable()
-                    .map(|object| format!("{} {} {}{place}", how(object.owner), object.word, object.name)),
-            );
-        }
+        let place =
+            if database.id == session.database_id { String::new() } else { format!(" in database {}", database.name) };
+        lines.extend(all.flat_map(|object| uses_of_role(ddl, object, role.id)).map(|line| line + &place));
     }
+    lines.extend(ddl.catalog().descriptor(SUPERUSER_OID).into_iter().flat_map(|own| uses_of_role(ddl, own, role.id)));
     let work = ddl.host.owned_work(&[role.id], OwnedWork::List).await?;
     lines.extend(work);
     lines.truncate(LISTED_MAX);
@@ -280,6 +289,25 @@ pub(crate) async fn configure(
     change_settings(ddl, &mut own, change)?;
     role.settings.extend(own.into_iter().map(|(name, value)| (id, name, value)));
     ddl.put_descriptor(Descriptor::Role(role)).await.and(done("ALTER ROLE"))
+}
+
+/// ALTER ROLE ALL. With IN DATABASE it is the same as ALTER DATABASE.
+pub(crate) async fn configure_all_roles(
+    ddl: &mut Ddl<'_>,
+    database: Option<&Ident>,
+    change: &SettingChange,
+) -> Result<CommandTag, SqlError> {
+    if database.is_some() {
+        return configure(ddl, None, database, change).await.and(done("ALTER ROLE"));
+    }
+    ddl.roles().require_superuser("alter settings globally")?;
+    ddl.node.cluster.require(ALL_ROLES)?;
+
+    let Some(Descriptor::Role(mut holder)) = ddl.descriptor_to_change(SUPERUSER_OID).await? else {
+        return Err(SqlError::internal("the bootstrap superuser is missing"));
+    };
+    change_settings(ddl, &mut holder.settings_of_all, change)?;
+    ddl.put_descriptor(Descriptor::Role(holder)).await.and(done("ALTER ROLE"))
 }
 
 /// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.

@@ -10,8 +10,8 @@ use sql_catalog::definition::{Reference, StoredDefinition};
 use sql_catalog::pg_catalog::{Context, FunctionEntry, Precedence, operators};
 use sql_catalog::released_names::VERSION_4;
 use sql_catalog::{
-    Acl, Descriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
-    RoutineVolatility,
+    Acl, BuiltIn, Descriptor, Language, Parameter, ParameterMode, PlannerHints, Privileges, RoutineDescriptor,
+    RoutineType, RoutineVolatility,
 };
 use sql_context::RunAs;
 use sql_context::names::unaliased_schema;
@@ -107,7 +107,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     let parameters = parameters_of(&context, &new.parameters)?;
     let mut routine = RoutineDescriptor {
         is_procedure: new.is_procedure,
-        language: language_of(&new.options, ddl.roles().is_superuser)?,
+        language: language_of(ddl, &new.options)?,
         result: result_of(&context, new, &parameters)?,
         parameters,
         returns_set: new.returns_set,
@@ -263,10 +263,10 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
             Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is not a {kind}", context.routine_signature(only))))
         }
         ([], _) if names_built_in && (full == name || schemas.is_empty()) => {
-            Err(SqlError::unsupported(format!("changing or granting the built-in {kind} {name}")))
+            Err(SqlError::unsupported(format!("changing the built-in {kind} {name}")))
         }
         ([], _) if context.catalog.is_extension_function(&schemas, &name, &inputs) => {
-            Err(SqlError::unsupported(format!("changing or granting the extension's function {name}"))
+            Err(SqlError::unsupported(format!("changing the extension's function {name}"))
                 .hint("Wrap it in a function of your own."))
         }
         ([], Some(listed)) => {
@@ -406,16 +406,19 @@ fn with_same_signature<'c>(context: &'c Context, routine: &RoutineDescriptor) ->
         .find(|other| other.signature() == routine.signature())
 }
 
-fn language_of(options: &[RoutineOption], is_superuser: bool) -> Result<Language, SqlError> {
+fn language_of(ddl: &Ddl<'_>, options: &[RoutineOption]) -> Result<Language, SqlError> {
     let name = options
         .iter()
         .find_map(|option| if let RoutineOption::Language(name) = option { Some(name.to_lowercase()) } else { None });
     let is_standard = matches!(options.last(), Some(RoutineOption::StandardBody { .. }));
     let name = name.or_else(|| is_standard.then(|| "sql".to_owned()));
-    let language = match &*name.ok_or_else(|| invalid("no language specified"))? {
+    let name = name.ok_or_else(|| invalid("no language specified"))?;
+    ddl.catalog().require_on_built_in(&ddl.roles(), &BuiltIn::language(&name)?, Privileges::USAGE)?;
+
+    let language = match &*name {
         "sql" => Language::Sql,
         "plpgsql" => Language::Plpgsql,
-        name @ ("c" | "internal") if !is_superuser => {
+        name @ ("c" | "internal") if !ddl.roles().is_superuser => {
             return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, format!("permission denied for language {name}")));
         }
         name @ ("c" | "internal") => return Err(SqlError::unsupported(format!("a routine in the language {name}"))),

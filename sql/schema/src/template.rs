@@ -74,6 +74,7 @@ impl Template {
     pub fn is_pristine(&self) -> bool {
         matches!(&self.objects[..], [Descriptor::Schema(only)] if *only == self.database.public_schema(only.id))
             && self.database.default_privileges.is_empty()
+            && self.database.built_in_acls.is_empty()
             && self.database.zone.is_empty()
     }
 
@@ -138,6 +139,7 @@ impl Template {
         let ids = ddl.host.translate_ids(&self.database, &self.objects, database.id).await?;
         if let Descriptor::Database(inherited) = ids.copy_of(Descriptor::Database(self.database)) {
             database.default_privileges = inherited.default_privileges;
+            database.built_in_acls = inherited.built_in_acls;
             database.regions = inherited.regions;
             database.zone = inherited.zone;
         }

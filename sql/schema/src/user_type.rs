@@ -154,10 +154,9 @@ pub(crate) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Re
     if is_taken { Err(type_exists(name).hint(hint)) } else { Ok(()) }
 }
 
-/// Requires the USAGE privilege on a user-defined type.
+/// Requires the USAGE privilege on a type.
 pub(crate) fn require_usage(catalog: &Catalog, view: &SessionView, ty: &Type) -> Result<(), SqlError> {
-    let made = ty.declared().user_oid().and_then(|id| catalog.type_by_id(id));
-    made.map_or(Ok(()), |ty| catalog.enabled_in(view).require(ty.securable(), Privileges::USAGE))
+    catalog.require_type_usage(&catalog.enabled_in(view), ty.declared())
 }
 
 /// Refuses an index on a composite type with JSON in it.

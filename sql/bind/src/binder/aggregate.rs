@@ -77,6 +77,9 @@ impl Binder<'_> {
             _ => None,
         };
         mistake.map_or(Ok(()), |message| fail(code::WRONG_OBJECT_TYPE, message))?;
+        if user.is_none() {
+            self.require_execute(name, direct.iter().chain(&args))?;
+        }
         let mut args = self.coerce_all(args, &function.argument_types())?;
         for key in syntax.order {
             let expr = self.bind_resolved(&key.expr)?;

@@ -235,10 +235,12 @@ impl Binder<'_> {
 
     /// A call of a built-in function whose last argument stands behind VARIADIC.
     pub(super) fn spread_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.require_execute(name, &args)?;
         self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 
     pub(super) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        self.require_execute(name, &args)?;
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
             ("ts_stat", [_, ..]) => self.call_with_query(name, args, 0),
@@ -445,7 +447,7 @@ impl Binder<'_> {
             ),
             other => return Err(SqlError::unsupported(format!("the expression {other}"))),
         };
-        self.call(name, args)
+        self.checked_call(name, args)
     }
 }
 

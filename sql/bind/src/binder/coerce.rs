@@ -141,6 +141,7 @@ impl Binder<'_> {
         if !self.can_cast(&expr, to.base, how) {
             return fail(code::CANNOT_COERCE, format!("cannot cast type {} to {}", expr.ty.base, to.base));
         }
+        self.require_cast(expr.ty.base, to)?;
         if !self.applies_collations && (expr.ty.base, to.base) == (PgType::Bpchar, PgType::QChar) {
             // An index from cluster version 4 did not see the padding.
             expr = self.coerce(expr, PgType::Text)?;

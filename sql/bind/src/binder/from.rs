@@ -356,6 +356,9 @@ impl Binder<'_> {
             _ => None,
         };
         if let Some(table) = system.filter(|table| table.extension().is_none()) {
+            if self.rights.checks_names {
+                catalog.require_qualifier_usage(session, &parts)?;
+            }
             return self.system_scan(table);
         }
         if let [.., schema, _] = parts[..] {
@@ -430,10 +433,6 @@ impl Binder<'_> {
     }
 
     pub(super) fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {
-        if !table.is_public() && !self.roles().is_superuser {
-            let kind = if table.kind == 'v' { "view" } else { "table" };
-            return Err(SqlError::denied(format!("permission denied for {kind} {}", table.name)));
-        }
         let first = self.columns.len();
         let (names, ids): (_, Vec<_>) =
             table.columns.iter().map(|column| (column.name.to_owned(), self.new_column(column.ty))).unzip();
@@ -455,6 +454,7 @@ impl Binder<'_> {
             last_value.expr = self.column(id);
             rel = rel.map(vec![(id, read)]);
         }
+        self.restrict_system_table(table, &item)?;
         Ok((rel, item))
     }
 

@@ -25,6 +25,8 @@ impl Binder<'_> {
             return Err(no_function(&syntax.name, &Vec::from_iter(direct.iter().chain(&keys).map(|arg| arg.ty.base))));
         }
 
+        self.require_execute(&syntax.name, &direct)?;
+
         let inputs = || direct.iter().chain(&keys).chain(&filter);
         let depth = self.owner(inputs())?;
         let is_unrepeatable = inputs().any(|input| input.traits.has(Traits::VOLATILE));

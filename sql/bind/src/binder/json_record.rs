@@ -37,6 +37,7 @@ impl Binder<'_> {
     ) -> Result<(Rel, Item)> {
         let name = &*function_name(function)?;
         let mut args = self.arguments(name, written)?;
+        self.require_execute(name, &args)?;
         let base = (name.contains("_populate_") && !args.is_empty()).then(|| args.remove(0));
         let document = if name.starts_with("jsonb") { PgType::Jsonb } else { PgType::Json };
         if !matches!(&args[..], [only] if self.can_cast(only, document, CastContext::Implicit)) {

@@ -32,6 +32,7 @@ impl Binder<'_> {
         if let Some(operator) = self.user_operator(&[], &op.to_string(), &[&value.ty])? {
             return self.written_operator(whole, operator, vec![value]);
         }
+        self.require_execute(&op.to_string(), [&value])?;
         match (op, value.ty.base) {
             (Plus, ty) if ty.is_number() => Ok(value),
             (Plus, PgType::Unknown) => self.coerce(value, PgType::Float8),
@@ -81,7 +82,7 @@ impl Binder<'_> {
         let value = self.bind(operand)?;
         match self.user_operator(&qualifier_of(op), &symbol_of(op), &[&value.ty])? {
             Some(operator) => self.written_operator(op, operator, vec![value]),
-            None => self.call(&symbol_of(op), vec![value]),
+            None => self.checked_call(&symbol_of(op), vec![value]),
         }
     }
 
@@ -94,6 +95,8 @@ impl Binder<'_> {
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
+        self.require_execute(symbol, [&left, &right])?;
+
         let is_text = |ty: PgType| ty.is_string() || ty.category() == 'S';
         if sql_functions::is_trigram_operator(symbol) && is_text(left.ty.base) && is_text(right.ty.base) {
             return self.trigram_operator(symbol, left, right);
@@ -142,6 +145,7 @@ impl Binder<'_> {
         })?;
         self.refuse_user_operator(&[], symbol, &[&left.ty, &right.ty])?;
         let [of_left, of_right] = comparison_types(symbol, &self.with_fields(&left.ty), &self.with_fields(&right.ty))?;
+        self.require_execute(symbol, [&left, &right])?;
         Ok([self.coerce(left, of_left)?, self.coerce(right, of_right)?])
     }
 
@@ -152,7 +156,7 @@ impl Binder<'_> {
         }
         // Figures have no order: what they have of these symbols are operators like any other.
         if left.ty.base.is_geometric() || right.ty.base.is_geometric() {
-            return self.call(by.symbol(), vec![left, right]);
+            return self.checked_call(by.symbol(), vec![left, right]);
         }
         let args = self.comparable(by.symbol(), left, right)?;
         self.test(Op::Compare(by), args.into())
@@ -253,6 +257,7 @@ impl Binder<'_> {
     pub(super) fn in_array(&mut self, value: Expr, array: Expr) -> Result<Expr> {
         let [of_value, element] =
             comparison_types("=", &self.with_fields(&value.ty), &self.with_fields(&element_of(&array)?))?;
+        self.require_overload("=", &[of_value, element])?;
         let both = [self.coerce(value, of_value)?, self.coerce(array, Type::from(element).array()?.base)?];
         let [value, mut array] = self.keyed_pair(both, Compared::Equality)?;
         if let Op::Const(Datum::Array(array)) = &mut array.op {
@@ -351,8 +356,8 @@ impl Binder<'_> {
         let (value, mut args) = (self.bind(value)?, vec![self.bind(pattern)?]);
         args.extend(escape.map(|escape| self.recorded_literal(escape)).transpose()?);
         let pattern = match (symbol, escape) {
-            ("~" | "!~", _) => self.call("similar_to_escape", args)?,
-            (_, Some(_)) => self.call("like_escape", args)?,
+            ("~" | "!~", _) => self.checked_call("similar_to_escape", args)?,
+            (_, Some(_)) => self.checked_call("like_escape", args)?,
             (_, None) => args.remove(0),
         };
         self.operator(symbol, value, pattern)
@@ -367,7 +372,7 @@ impl Binder<'_> {
                 );
             }
         }
-        self.call("overlaps", left.args.into_iter().chain(right.args).collect())
+        self.checked_call("overlaps", left.args.into_iter().chain(right.args).collect())
     }
 }
 

@@ -26,6 +26,8 @@ pub(super) struct Rights {
     pub is_checked: bool,
     /// A client has just written the names. Those that the catalog keeps were checked when it got them.
     pub checks_names: bool,
+    /// See [`Binder::without_function_checks`].
+    pub checks_functions: bool,
     /// See [`crate::tree::RoutineCall::is_rechecked`].
     pub is_rechecked: bool,
 }
@@ -36,6 +38,7 @@ impl Rights {
             roles: context.catalog.enabled_in(context.session),
             is_checked: true,
             checks_names: false,
+            checks_functions: true,
             is_rechecked: false,
         }
     }
@@ -106,19 +109,19 @@ impl Binder<'_> {
         for id in item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column()) {
             let column = &mut self.columns[id];
             let position = column.origin.as_ref().map(|(_, position)| *position);
-            column.is_forbidden =
+            let is_forbidden =
                 position.is_none_or(|at| !roles.may_on_column(table, &table.columns[at], Privileges::SELECT));
+            column.refusal =
+                column.origin.as_ref().filter(|_| is_forbidden).map(|(table, _)| Arc::new(table.securable().denied()));
         }
         Ok(())
     }
 
     /// The columns of an expression are named.
     pub(super) fn use_columns(&self, expr: &Expr) -> Result<()> {
-        let mut forbidden = None;
-        expr.for_each_column(|id| {
-            forbidden = forbidden.or(Some(&self.columns[id]).filter(|column| column.is_forbidden))
-        });
-        forbidden.and_then(|column| column.origin.as_ref()).map_or(Ok(()), |(table, _)| Err(table.securable().denied()))
+        let mut refusal: Option<&SqlError> = None;
+        expr.for_each_column(|id| refusal = refusal.or(self.columns[id].refusal.as_deref()));
+        refusal.cloned().map_or(Ok(()), Err)
     }
 
     /// The rows of a table that are there for all of these commands. `columns` are those of its scan.

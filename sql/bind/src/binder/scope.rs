@@ -25,14 +25,14 @@ pub struct ColumnInfo {
     pub origin: Option<(Arc<Table>, usize)>,
     /// The place among the scopes of the query that it belongs to.
     pub(super) depth: usize,
-    /// The statement's user may not read it.
-    pub(super) is_forbidden: bool,
+    /// The error for naming it, if the statement's user may not read it.
+    pub(super) refusal: Option<Arc<sql_error::SqlError>>,
 }
 
 impl From<Type> for ColumnInfo {
     /// Of a plan that is made without a binder.
     fn from(ty: Type) -> Self {
-        ColumnInfo { ty, origin: None, depth: 0, is_forbidden: false }
+        ColumnInfo { ty, origin: None, depth: 0, refusal: None }
     }
 }
 
@@ -154,7 +154,7 @@ impl Binder<'_> {
     pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
         // Outside the query that has the COLLATE clause, a collation is implicit.
         let ty = Type { has_explicit_collation: false, ..ty.into() };
-        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), is_forbidden: false });
+        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), refusal: None });
         self.columns.len() - 1
     }
 
@@ -183,7 +183,7 @@ impl Binder<'_> {
             return Expr::column(*id, ty);
         }
         calls.push((self.columns.len(), call));
-        self.columns.push(ColumnInfo { ty, origin: None, depth, is_forbidden: false });
+        self.columns.push(ColumnInfo { ty, origin: None, depth, refusal: None });
         self.column(self.columns.len() - 1)
     }
 

@@ -140,7 +140,9 @@ impl Binder<'_> {
         let stored =
             column.generated.as_ref().ok_or_else(|| SqlError::internal("a virtual column has no expression"))?;
 
-        let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[]).for_stored_text();
+        let mut binder = Binder::new(FunctionContext { session, ..self.context }, "", &[])
+            .for_stored_text()
+            .without_function_checks();
         // Only index expressions keep older rules. Writers compute a stored column by today's.
         if column.is_virtual() {
             binder.applies_collations = column.applies_collations;

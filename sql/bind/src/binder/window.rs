@@ -158,6 +158,7 @@ impl Binder<'_> {
                 format!("OVER specified, but {name} is not a window function nor an aggregate function"),
             );
         };
+        self.require_execute(name, &args)?;
         let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
         let missing = || no_function(name, &given);
         let ty: Type = match (&function, args.len()) {

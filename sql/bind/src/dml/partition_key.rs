@@ -36,7 +36,8 @@ impl BoundPartitionKey {
     ) -> Result<Self, SqlError> {
         let positions = Vec::from_iter(map.columns().iter().filter_map(|column| table.position_of_id(column.id)));
         let session = &*context.session.in_default_style();
-        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
+        let mut binder =
+            Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text().without_function_checks();
 
         let mut expressions = Vec::new();
         if map.columns().iter().any(ColumnDescriptor::is_virtual) {

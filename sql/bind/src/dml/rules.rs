@@ -91,7 +91,8 @@ impl BoundRules {
         }
 
         let session = &*context.session.in_default_style();
-        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
+        let mut binder =
+            Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text().without_function_checks();
         let Node::Scan(scan) = binder.add_table(table)?.node else { unreachable!("a table is scanned") };
         for (position, column) in table.columns.iter().enumerate().filter(|(_, own)| !table.is_of_invalid_index(own)) {
             let is_predicate = || table.indexes.iter().any(|index| index.predicate == Some(column.id));
@@ -197,6 +198,7 @@ impl BoundRules {
             rules.hierarchy = Hierarchy::of(context.catalog, context.session, table);
         }
         if command != Command::Delete {
+            Binder::require_table_functions(context, table)?;
             rules.partition_constraint = BoundPartitionKey::of_ancestors(table, context)?;
         }
         Ok(rules)

@@ -11,7 +11,7 @@ use sql_error::{SqlError, code};
 pub const PUBLIC: u32 = 0;
 
 /// The letter and the name of each privilege, by its bit. The order is PostgreSQL's, and part of the format on disk.
-const PRIVILEGES: [(char, &str); 12] = [
+const PRIVILEGES: [(char, &str); 14] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),
@@ -24,6 +24,8 @@ const PRIVILEGES: [(char, &str); 12] = [
     ('C', "CREATE"),
     ('T', "TEMPORARY"),
     ('c', "CONNECT"),
+    ('s', "SET"),
+    ('A', "ALTER SYSTEM"),
 ];
 
 /// A set of privileges.
@@ -45,6 +47,8 @@ impl Privileges {
     pub const CREATE: Privileges = Privileges(1 << 9);
     pub const TEMPORARY: Privileges = Privileges(1 << 10);
     pub const CONNECT: Privileges = Privileges(1 << 11);
+    pub const SET: Privileges = Privileges(1 << 12);
+    pub const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
 }
 
 impl Privileges {
@@ -117,6 +121,10 @@ pub enum ObjectKind {
     Routine,
     #[serde(rename = "type")]
     Type,
+    #[serde(rename = "language")]
+    Language,
+    #[serde(rename = "parameter")]
+    Parameter,
 }
 
 impl ObjectKind {
@@ -129,7 +137,8 @@ impl ObjectKind {
             ObjectKind::Database => "CTc",
             ObjectKind::Schema => "UC",
             ObjectKind::Routine => "X",
-            ObjectKind::Type => "U",
+            ObjectKind::Type | ObjectKind::Language => "U",
+            ObjectKind::Parameter => "sA",
         })
     }
 
@@ -138,7 +147,7 @@ impl ObjectKind {
         let of_all = match self {
             ObjectKind::Column => return Vec::new(),
             ObjectKind::Database => Privileges::TEMPORARY | Privileges::CONNECT,
-            ObjectKind::Routine | ObjectKind::Type => self.privileges(),
+            ObjectKind::Routine | ObjectKind::Type | ObjectKind::Language => self.privileges(),
             _ => Privileges::NONE,
         };
         let items = [(PUBLIC, of_all), (owner, self.privileges())].into_iter().filter(|(_, some)| !some.is_empty());

@@ -89,6 +89,9 @@ impl Descriptor {
         let mut roles = Vec::from_iter(self.securable().map(|object| object.owner));
         let items = self.acls_mut().into_iter().flat_map(|acl| acl.0.iter().flatten());
         roles.extend(items.flat_map(|item| [item.grantee, item.grantor]));
+        for (_, acl) in self.built_in_acls_mut().into_iter().flat_map(|acls| acls.0.iter()) {
+            roles.extend(acl.0.iter().flatten().flat_map(|item| [item.grantee, item.grantor]));
+        }
 
         match self {
             Descriptor::Table(table) => {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::BuiltInAcls;
+
 /// The OID of `postgres`, which owns what is built in and is a superuser for good.
 pub const SUPERUSER_OID: u32 = 10;
 /// `root`, as CockroachDB's users know it.
@@ -68,6 +70,12 @@ pub struct RoleDescriptor {
     /// What its sessions begin with: the OID of a database or 0 for all, a setting, and its value.
     #[serde(rename = "settings")]
     pub settings: Vec<(u32, String, String)>,
+    /// The settings of `ALTER ROLE ALL`. Only the bootstrap superuser, which cannot be dropped, stores any.
+    #[serde(rename = "settings_of_all", default, skip_serializing_if = "Vec::is_empty")]
+    pub settings_of_all: Vec<(String, String)>,
+    /// The privileges on parameters, which the bootstrap superuser stores too.
+    #[serde(rename = "parameter_acls", default, skip_serializing_if = "BuiltInAcls::is_empty")]
+    pub parameter_acls: BuiltInAcls,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,

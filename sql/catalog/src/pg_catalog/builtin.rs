@@ -100,7 +100,7 @@ pub(super) fn function_taking(name: &str, types: &[u32]) -> Option<u32> {
 }
 
 /// The OID of the type of that name, which may be a pseudo-type that no value has here, such as `internal`.
-pub(super) fn built_in_type_id(name: &str) -> Option<u32> {
+pub fn built_in_type_id(name: &str) -> Option<u32> {
     let found = ROWS.get("pg_type")?.iter().find(|row| row[1].as_str() == Some(name))?;
     u32::try_from(found[0].as_i64()?).ok()
 }

@@ -63,7 +63,7 @@ impl SystemTable {
         self.name.starts_with(Extension::PG_STAT_STATEMENTS).then_some(Extension::PG_STAT_STATEMENTS)
     }
 
-    /// Whether all may read it, not only superusers.
+    /// Whether PUBLIC may read it in a new database.
     pub fn is_public(&self) -> bool {
         !matches!(
             self.name,

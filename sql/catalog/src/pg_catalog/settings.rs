@@ -75,7 +75,9 @@ fn stored_source(context: &Context, setting: &Definition, value: &str) -> Option
         Some("database user")
     } else if role_gives(0) {
         Some("user")
+    } else if database.settings.iter().any(|(name, stored)| gives(name, stored)) {
+        Some("database")
     } else {
-        database.settings.iter().any(|(name, stored)| gives(name, stored)).then_some("database")
+        context.catalog.settings_of_all_roles().iter().any(|(name, stored)| gives(name, stored)).then_some("global")
     }
 }

@@ -64,6 +64,9 @@ fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {
                 column.acl = now.column_by_id(column.id).map(|column| column.acl.clone()).unwrap_or_default();
             }
         }
+        (Descriptor::Database(database), Descriptor::Database(now)) => {
+            database.built_in_acls.clone_from(&now.built_in_acls)
+        }
         // An old body must not run with the privileges of a new owner.
         (Descriptor::Routine(routine), Descriptor::Routine(now)) => {
             routine.is_security_definer &= now.is_security_definer

@@ -17,8 +17,8 @@ use sql_error::{SqlError, code};
 use super::{Catalog, RelationRef};
 use crate::descriptor::{READ_ALL_DATA_OID, SIGNAL_BACKEND_OID, WRITE_ALL_DATA_OID};
 use crate::{
-    AclItem, ColumnDescriptor, DATABASE_OWNER_OID, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID, RoleDescriptor,
-    RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
+    AclItem, BuiltIn, ColumnDescriptor, DATABASE_OWNER_OID, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID,
+    RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
 };
 
 /// A role with those whose privileges it has.
@@ -28,6 +28,8 @@ pub struct EnabledRoles {
     pub id: u32,
     /// It may do anything.
     pub is_superuser: bool,
+    /// The database whose ACLs of built-in objects apply.
+    pub(super) database_id: u32,
     bypasses_row_security: bool,
     /// FORCE ROW LEVEL SECURITY does not apply within the action of a foreign key.
     ignores_force: bool,
@@ -82,7 +84,7 @@ impl Catalog {
             (has(|role| role.is_superuser), has(|role| role.bypasses_row_security));
         let inherited =
             if is_superuser { BTreeSet::new() } else { self.reached(id, database_id, |role| role.inherits) };
-        EnabledRoles { id, is_superuser, bypasses_row_security, ignores_force: false, inherited }
+        EnabledRoles { id, is_superuser, database_id, bypasses_row_security, ignores_force: false, inherited }
     }
 
     /// A role and all that it is a member of, however indirectly.
@@ -120,7 +122,9 @@ impl Catalog {
     pub fn check_setting(&self, session: &SessionBase, name: &str, value: &str) -> Result<Option<User>, SqlError> {
         if !names_user(name) {
             let known = definition(name).filter(|known| known.context.starts_with("superuser"));
-            return match known.filter(|_| !self.enabled_in(session).is_superuser) {
+            let may_set =
+                || self.may_on_built_in(&self.enabled_in(session), &BuiltIn::parameter(name), Privileges::SET);
+            return match known.filter(|_| !may_set()) {
                 Some(known) => Err(SqlError::denied(format!("permission denied to set parameter \"{}\"", known.name))),
                 None => Ok(None),
             };
@@ -169,6 +173,9 @@ impl Catalog {
     /// 42501.
     pub fn require_qualifier_usage(&self, session: &SessionBase, parts: &[impl AsRef<str>]) -> Result<(), SqlError> {
         let [.., schema, _] = parts else { return Ok(()) };
+        if let Some(system) = BuiltIn::schema(schema.as_ref()) {
+            return self.require_on_built_in(&self.enabled_in(session), &system, Privileges::USAGE);
+        }
         let schema = self.schema(session.database_id, schema.as_ref());
         schema.map_or(Ok(()), |schema| self.require_schema_usage(&self.enabled_in(session), schema.id))
     }
@@ -216,6 +223,7 @@ impl EnabledRoles {
         EnabledRoles {
             id: SUPERUSER_OID,
             is_superuser: true,
+            database_id: 0,
             bypasses_row_security: true,
             ignores_force: false,
             inherited: BTreeSet::new(),

@@ -54,6 +54,22 @@ fn privileges() {
     golden.json("Acl", acl());
     golden.json("Acl, default", Acl(None));
 
+    golden.json_variants(variants!(BuiltIn: Relation(1), Column(1, 2), Schema(1), Language(1), Type(1), Function(1),
+        UnlistedFunction("f".into()), Parameter("p".into())));
+    let acls = golden.json("BuiltInAcls", BuiltInAcls(vec![(BuiltIn::Function(1), Acl(Some(Vec::new())))]));
+    golden.json(
+        "DatabaseDescriptor, with built-in ACLs",
+        DatabaseDescriptor { built_in_acls: acls.clone(), ..DatabaseDescriptor::new(1, "d", 10) },
+    );
+    golden.json(
+        "RoleDescriptor, the bootstrap superuser",
+        RoleDescriptor {
+            settings_of_all: vec![("a".into(), "b".into())],
+            parameter_acls: acls,
+            ..RoleDescriptor::new(10, "r")
+        },
+    );
+
     let all: Privileges = serde_json::from_str(&u16::MAX.to_string()).unwrap();
     for (privilege, _, name) in all.each() {
         golden.json(&format!("Privileges, {name}"), privilege);
@@ -92,7 +108,9 @@ fn comment() -> Option<String> {
 }
 
 fn database(golden: &mut Golden) -> DatabaseDescriptor {
-    golden.json_variants(variants!(ObjectKind: Table, Column, Sequence, Database, Schema, Routine, Type));
+    golden.json_variants(
+        variants!(ObjectKind: Table, Column, Sequence, Database, Schema, Routine, Type, Language, Parameter),
+    );
 
     let defaults =
         DefaultPrivileges { id: 2, role: 10, schema_id: 3, kind: ObjectKind::Table, items: vec![acl_item()] };
@@ -109,6 +127,7 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         zone: zone(),
         settings: vec![("timezone".into(), "UTC".into())],
         default_privileges: vec![golden.json("DefaultPrivileges", defaults)],
+        built_in_acls: BuiltInAcls::default(),
         comment: comment(),
     };
     let locale = golden.json("Locale", sql_catalog::Locale::new(Some("C".into()), None));
@@ -225,6 +244,8 @@ fn role(golden: &mut Golden) -> RoleDescriptor {
         valid_until: Some(3),
         memberships: vec![golden.json("Membership", Membership { role: 4, grantor: 10, is_admin: true })],
         settings: vec![(5, "timezone".into(), "UTC".into())],
+        settings_of_all: Vec::new(),
+        parameter_acls: BuiltInAcls::default(),
         comment: comment(),
     };
     golden.json("RoleDescriptor", role)

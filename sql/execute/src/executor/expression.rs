@@ -7,9 +7,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{Constraints, Effect, EvalContext, Expr, Op, RoutineCall, Step, Traits};
-use sql_catalog::Privileges;
 use sql_catalog::locks::blocking_pids;
 use sql_catalog::peer_message::Signal;
+use sql_catalog::pg_catalog::BuiltInFunction;
+use sql_catalog::{BuiltIn, Privileges};
 use sql_context::interrupt::guarded;
 use sql_error::stack::level_async;
 use sql_functions::Volatility;
@@ -281,11 +282,18 @@ fn outlasts_rollback(effect: Effect) -> bool {
     !matches!(effect, NextVal | NextIdentity | CurrVal | LastVal | ClockTimestamp | Notify)
 }
 
+/// Requires EXECUTE on a built-in function that PUBLIC starts without.
+fn require_execute(running: &crate::Running, name: &str) -> Result<()> {
+    let function = match BuiltInFunction::named(name).first() {
+        Some(listed) => BuiltIn::Function(listed.id),
+        None => BuiltIn::UnlistedFunction(name.to_owned()),
+    };
+    running.catalog.require_on_built_in(&running.catalog.enabled_in(&running.view), &function, Privileges::EXECUTE)
+}
+
 /// `pg_reload_conf`. As in PostgreSQL, it does not wait for the outcome.
 fn request_reload(running: &crate::Running) -> Result<Datum> {
-    if !running.catalog.enabled_in(&running.view).is_superuser {
-        return Err(sql_error::SqlError::denied("permission denied for function pg_reload_conf"));
-    }
+    require_execute(running, "pg_reload_conf")?;
     running.resources.reload_requests.notify_one();
     Ok(Datum::Bool(true))
 }
@@ -311,7 +319,14 @@ async fn blockers_of(running: &crate::Running, backend_pid: u32) -> Datum {
 
 /// `pg_stat_statements_reset`, `pg_stat_reset` and `pg_stat_reset_single_table_counters`, on all nodes.
 async fn reset_statistics(running: &crate::Running, effect: Effect, args: &[Datum]) -> Result<Datum> {
-    running.catalog.enabled_in(&running.view).require_superuser("reset statistics")?;
+    // Where two functions have one effect and either was granted, the binder has told them apart.
+    let [name, other] = match effect {
+        Effect::ResetStatements => ["pg_stat_statements_reset", "pg_statement_statistics_reset"],
+        _ if args.is_empty() => ["pg_stat_reset"; 2],
+        _ => ["pg_stat_reset_single_table_counters", "pg_stat_reset_single_function_counters"],
+    };
+    require_execute(running, other).or_else(|_| require_execute(running, name))?;
+
     let [first, second, third] = [0, 1, 2].map(|at| args.get(at).and_then(Datum::as_i64).unwrap_or(0));
     let request = match effect {
         Effect::ResetStatements => sql_stats::Request::ResetStatements(first as u32, second as u32, third as u64),

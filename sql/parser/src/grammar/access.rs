@@ -73,7 +73,10 @@ impl Grammar<'_, '_> {
     /// `{ROLE | USER | GROUP} role …`.
     pub(super) fn alter_role(&mut self) -> Result<AccessStatement> {
         self.advance();
-        self.refuse("all", "ALTER ROLE ALL")?;
+        if self.take("all") {
+            let database = self.behind("in database", Self::name)?;
+            return Ok(AccessStatement::ConfigureAllRoles { database, change: self.setting_change()? });
+        }
         let role = self.role_name()?;
         if self.take("rename to") {
             return Ok(AccessStatement::RenameRole { role, name: self.unreserved_word()? });
@@ -151,6 +154,7 @@ impl Grammar<'_, '_> {
         let privileges = self.list(|grammar| {
             let name = match grammar.peek() {
                 _ if grammar.take("all privileges") => Ident::new("all"),
+                _ if grammar.take("alter system") => Ident::new("alter system"),
                 "all" | "select" | "references" | "create" => grammar.label()?,
                 _ => grammar.unreserved_word()?,
             };
@@ -170,7 +174,7 @@ impl Grammar<'_, '_> {
         if has_class {
             self.refuse_any(
                 "a privilege on a ",
-                &["foreign data wrapper", "foreign server", "language", "large object", "parameter", "tablespace"],
+                &["foreign data wrapper", "foreign server", "large object", "tablespace"],
             )?;
             if let Some(class) = self.routine_class() {
                 return Ok((class, GrantObjects::Routines(self.list(|grammar| grammar.routine_name(class))?)));
@@ -183,6 +187,8 @@ impl Grammar<'_, '_> {
             ("schema", ObjectClass::Schema),
             ("type", ObjectClass::Type),
             ("domain", ObjectClass::Type),
+            ("language", ObjectClass::Language),
+            ("parameter", ObjectClass::Parameter),
         ];
         let class = has_class.then(|| self.choose(classes)).flatten().unwrap_or(ObjectClass::Table);
         Ok((class, GrantObjects::Named(self.list(Self::qualified_name)?)))

@@ -11,7 +11,7 @@ use sql_types::{Datum, PgType};
 
 use super::locks::lock_type;
 use super::roles::acl;
-use super::{Rows, char, class_id, oid, optional, text};
+use super::{Rows, char, oid, optional, text};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -24,21 +24,6 @@ pub(super) fn pg_namespace(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.push([oid(INFORMATION_SCHEMA_OID), text("information_schema"), oid(SUPERUSER_OID), Datum::Null]);
     for schema in context.schemas() {
         rows.push([oid(schema.id), text(schema.name.as_str()), oid(schema.owner), acl(context, &schema.acl)]);
-    }
-    rows.finish()
-}
-
-/// Of the objects that a database starts with, only the schema `public` has explicit privileges.
-pub(super) fn pg_init_privs(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["objoid", "classoid", "privtype", "initprivs"]);
-    let Some(database) = context.catalog.database_by_id(context.session.database_id) else { return Vec::new() };
-
-    for schema in context.schemas().filter(|schema| schema.name == "public") {
-        // One that a user has created again has neither the owner nor the comment.
-        let initial = database.public_schema(schema.id);
-        if schema.owner == initial.owner || schema.comment == initial.comment {
-            rows.push([oid(schema.id), class_id("pg_namespace"), char('i'), acl(context, &initial.acl)]);
-        }
     }
     rows.finish()
 }

@@ -1,7 +1,7 @@
 //! The rows for the types, functions and operators of installed extensions.
 
-use sql_catalog::Extension;
 use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{Extension, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -61,7 +61,7 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
                 oid(ty.oid()),
                 text(ty.typname()),
                 oid(installed.schema_id),
-                oid(installed.owner),
+                oid(SUPERUSER_OID),
                 char(ty.category()),
                 oid(if ty.is_array() { ARRAY_SUBSCRIPTS } else { 0 }),
                 oid(ty.element().map_or(0, PgType::oid)),
@@ -104,7 +104,7 @@ fn pg_proc(table: &SystemTable, context: &Context) -> Vec<Row> {
             text(member.name),
             text(member.name),
             oid(extension.schema_id),
-            oid(extension.owner),
+            oid(SUPERUSER_OID),
             Datum::Bool(member.function.is_none_or(|function| function.is_strict)),
             Datum::Bool(member.function.is_some_and(|function| function.returns_set)),
             char(
@@ -136,7 +136,7 @@ fn pg_operator(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(member.oid),
             text(member.name),
             oid(extension.schema_id),
-            oid(extension.owner),
+            oid(SUPERUSER_OID),
             char(kind),
             oid(left),
             oid(right),

@@ -1,7 +1,7 @@
 //! Roles, what is granted to them, and the policies that are about them.
 
 use sql_catalog::pg_catalog::{Context, SystemTable, acl_text};
-use sql_catalog::{Acl, AclItem, Command, ObjectKind, PUBLIC, RoleDescriptor, ViewDefinition};
+use sql_catalog::{Acl, AclItem, BuiltIn, Command, ObjectKind, PUBLIC, Privileges, RoleDescriptor, ViewDefinition};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -30,12 +30,19 @@ fn configuration(role: &RoleDescriptor, database_id: u32) -> Datum {
     texts(role.settings.iter().filter(|(id, ..)| *id == database_id).map(|(_, name, value)| format!("{name}={value}")))
 }
 
+/// The current user needs SELECT on the column itself, so that no view passes verifiers on by accident.
 fn password(table: &SystemTable, context: &Context, role: &RoleDescriptor) -> Datum {
-    if table.is_public() || !context.roles().is_superuser {
-        text(HIDDEN_PASSWORD)
-    } else {
-        optional(role.password.as_deref())
-    }
+    let may_read = |object: &BuiltIn| context.catalog.may_on_built_in(&context.roles(), object, Privileges::SELECT);
+    let relation = BuiltIn::Relation(table.oid);
+    let is_granted = || {
+        may_read(&relation)
+            || relation
+                .columns()
+                .iter()
+                .any(|(name, column)| matches!(*name, "rolpassword" | "passwd") && may_read(column))
+    };
+
+    if table.is_public() || !is_granted() { text(HIDDEN_PASSWORD) } else { optional(role.password.as_deref()) }
 }
 
 pub(super) fn pg_authid(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -144,6 +151,7 @@ pub(super) fn pg_db_role_setting(table: &SystemTable, context: &Context) -> Vec<
             rows.push([oid(database_id), oid(role_id), settings]);
         }
     };
+    push(0, 0, texts(context.catalog.settings_of_all_roles().iter().map(|(name, value)| format!("{name}={value}"))));
     for database in context.catalog.databases() {
         push(database.id, 0, texts(database.settings.iter().map(|(name, value)| format!("{name}={value}"))));
     }

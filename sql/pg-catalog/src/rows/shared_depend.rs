@@ -43,6 +43,15 @@ pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
         all.extend(one.statistics.iter().map(|object| ((database, "pg_statistic_ext", object.id, 0), one.owner, 'o')));
     }
 
+    let of_databases = catalog.databases().map(|one| (one.id, &one.built_in_acls));
+    for (database, acls) in of_databases.chain(catalog.roles().map(|one| (0, &one.parameter_acls))) {
+        for (object, acl) in &acls.0 {
+            if let Some((class, id, column)) = object.address() {
+                all.extend(roles_of((database, class, id, column), object.securable(acl)));
+            }
+        }
+    }
+
     // Built-in roles cannot be dropped, so dependencies on them are not listed.
     let mut rows = Rows::new(table, ["dbid", "classid", "objid", "objsubid", "refclassid", "refobjid", "deptype"]);
     for ((database, class, id, column), role, kind) in all.into_iter().filter(|(_, role, _)| *role >= FIRST_USER_ID) {

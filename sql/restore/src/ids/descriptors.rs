@@ -8,14 +8,14 @@ use sql_catalog::{
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
 };
-use sql_catalog::{AggregateDefinition, AggregateMode, OperatorDefinition};
+use sql_catalog::{AggregateDefinition, AggregateMode, BuiltInAcls, OperatorDefinition};
 
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 
 visit_fields! {
     DatabaseDescriptor {
         ids: [id: Own, owner: Role],
-        nested: [acl, regions, default_privileges],
+        nested: [acl, regions, default_privileges, built_in_acls],
         plain: [name, zone, locale, connection_limit, template_flag, refuses_connections, settings, comment]
     }
     DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
@@ -108,13 +108,19 @@ visit_fields! {
 
     RoleDescriptor {
         ids: [id: Own],
-        nested: [memberships, settings],
+        nested: [memberships, settings, parameter_acls],
         plain: [name, is_superuser, inherits, creates_roles, creates_databases, can_log_in, replicates,
-            bypasses_row_security, connection_limit, password, valid_until, comment]
+            bypasses_row_security, connection_limit, password, valid_until, settings_of_all, comment]
     }
     Membership { ids: [role: Role, grantor: Role], nested: [], plain: [is_admin] }
     AclItem { ids: [grantee: Role, grantor: Role], nested: [], plain: [privileges, grantable] }
     DefaultPrivileges { ids: [id: Own, role: Role, schema_id: Reference], nested: [items], plain: [kind] }
+}
+
+impl VisitIds for BuiltInAcls {
+    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
+        self.0.iter_mut().for_each(|(_, acl)| acl.visit_ids(visit));
+    }
 }
 
 impl VisitIds for Descriptor {

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use sql_catalog::{
-    Acl, AclItem, Catalog, DATABASE_OWNER_OID, Descriptor, Extension, Privileges, RoleDescriptor, SUPERUSER_OID,
-    Securable,
+    Acl, AclItem, BuiltIn, BuiltInAcls, Catalog, DATABASE_OWNER_OID, Descriptor, Extension, PUBLIC, Privileges,
+    RoleDescriptor, SUPERUSER_OID, Securable,
 };
 use sql_context::settings::{definition, names_user};
 use sql_error::{SqlError, code};
@@ -93,6 +93,13 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
         take_over(draft, object);
     }
     object.acls_mut().into_iter().flat_map(|acl| &mut acl.0).for_each(|items| items.retain(is_complete));
+    if let Some(built_in) = object.built_in_acls_mut() {
+        built_in.0.iter_mut().flat_map(|(_, acl)| &mut acl.0).for_each(|items| items.retain(is_complete));
+        if !roles.is_superuser && limit_to_initial_privileges(built_in) {
+            draft.notices.push("skipping grants on built-in objects that only a superuser can restore".to_owned());
+        }
+        built_in.prune();
+    }
 
     match object {
         Descriptor::Database(database) => {
@@ -116,6 +123,29 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
         Some(feature) => roles.require_superuser(&format!("restore {}, which {feature}", describe(object))),
         None => Ok(()),
     }
+}
+
+/// Removes the privileges that PUBLIC lacks in a new database, and keeps revocations. Returns whether there were any.
+fn limit_to_initial_privileges(acls: &mut BuiltInAcls) -> bool {
+    let mut is_changed = false;
+    for (object, acl) in &mut acls.0 {
+        let whole = if let BuiltIn::Column(table, _) = object { BuiltIn::Relation(*table) } else { object.clone() };
+        let initial = whole.initial_acl();
+        let initial_items = initial.items(whole.securable(&initial).kind, SUPERUSER_OID);
+        let public = initial_items.iter().find(|item| item.grantee == PUBLIC);
+        let allowed = public.map_or(Privileges::NONE, |item| item.privileges);
+
+        // A default ACL would let PUBLIC execute a restricted function.
+        let mut items = acl.items(object.securable(acl).kind, SUPERUSER_OID);
+        for item in items.iter_mut().filter(|item| item.grantee != SUPERUSER_OID) {
+            is_changed |= !(item.privileges - allowed).is_empty();
+            item.privileges = item.privileges & allowed;
+            item.grantable = item.grantable & allowed;
+        }
+        items.retain(|item| !item.privileges.is_empty());
+        *acl = Acl(Some(items));
+    }
+    is_changed
 }
 
 /// The existing roles that get settings in the restored databases, as far as the restoring role could ALTER them.

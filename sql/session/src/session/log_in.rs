@@ -69,18 +69,15 @@ impl Session {
         self.settings.base().settings.tcp
     }
 
-    /// Each overrides those before it: the database's, the role's, the role's in the database, the client's.
+    /// The client's settings override the stored ones.
     fn take_first_settings(
         &mut self,
         role: &RoleDescriptor,
         database: &DatabaseDescriptor,
         params: &SessionParams,
     ) -> Result<(), SqlError> {
-        let of_role =
-            |id: u32| role.settings.iter().filter(move |(own, ..)| *own == id).map(|(_, name, value)| (name, value));
-        for (name, value) in
-            database.settings.iter().map(|(name, value)| (name, value)).chain(of_role(0)).chain(of_role(database.id))
-        {
+        let catalog = self.catalog();
+        for (name, value) in catalog.login_settings(role.id, database.id) {
             // Whoever has stored it was allowed to.
             let taken = match sql_context::settings::names_user(name) {
                 true => self.set_setting(name, Some(value), false),

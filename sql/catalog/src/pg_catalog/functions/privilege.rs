@@ -7,10 +7,8 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
 use super::{Compute, Definition, existing_relation, fallible, oid_argument, strict};
-use crate::pg_catalog::builtin::{self, function_name};
-use crate::pg_catalog::context::Relation;
-use crate::pg_catalog::{Context, acl_text, layout};
-use crate::{Acl, AclItem, EnabledRoles, ObjectKind, PUBLIC, Privileges, SUPERUSER_OID, Securable};
+use crate::pg_catalog::{BuiltInFunction, Context, acl_text, builtin, layout};
+use crate::{BuiltIn, EnabledRoles, ObjectKind, PUBLIC, Privileges, Securable};
 
 type Answer = Result<Datum, SqlError>;
 
@@ -33,10 +31,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     asking("has_sequence_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Sequence)),
     asking("has_table_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Table)),
     asking("has_type_privilege", 2, |context, arguments| on_object(context, arguments, ObjectKind::Type)),
-    // Nothing is granted on these: all may use a language, and only superusers the rest.
-    asking("has_language_privilege", 2, |context, arguments| {
-        on_system_object(context, arguments, "pg_language", "language")
-    }),
+    asking("has_language_privilege", 2, on_language),
+    asking("has_parameter_privilege", 2, on_parameter),
+    // Nothing is granted on these, so only superusers have privileges.
     asking("has_foreign_data_wrapper_privilege", 2, |context, arguments| {
         on_system_object(context, arguments, "pg_foreign_data_wrapper", "foreign-data wrapper")
     }),
@@ -86,14 +83,23 @@ fn on_system_object(context: &Context, arguments: &[Datum], table: &str, kind: &
     let object = builtin::find_object(table, kind, &arguments[0])?;
     let only_privilege = if kind == "tablespace" { "CREATE" } else { "USAGE" };
 
-    let mut has = roles.is_superuser;
-    for (name, to_grant) in names_in(&arguments[1]) {
-        if name != only_privilege {
-            return Err(unrecognized(&name));
-        }
-        has |= kind == "language" && !to_grant;
+    if let Some((name, _)) = names_in(&arguments[1]).find(|(name, _)| name != only_privilege) {
+        return Err(unrecognized(&name));
     }
-    Ok(object.map_or(Datum::Null, |_| Datum::Bool(has)))
+    Ok(object.map_or(Datum::Null, |_| Datum::Bool(roles.is_superuser)))
+}
+
+fn on_language(context: &Context, arguments: &[Datum]) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let row = builtin::find_object("pg_language", "language", &arguments[0])?;
+    let Some(id) = row.and_then(|row| row[0].as_i64()) else { return Ok(Datum::Null) };
+    on_built_in(context, &roles, &[BuiltIn::Language(id as u32)], ObjectKind::Language, &arguments[1])
+}
+
+fn on_parameter(context: &Context, arguments: &[Datum]) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let parameter = BuiltIn::parameter(arguments[0].as_str().unwrap_or_default());
+    on_built_in(context, &roles, &[parameter], ObjectKind::Parameter, &arguments[1])
 }
 
 /// Whom a call is about, and the `own` other arguments.
@@ -156,28 +162,56 @@ fn object_id(context: &Context, object: &Datum, kind: ObjectKind) -> Result<u32,
     found.ok_or_else(|| SqlError::new(sqlstate, format!("{word} \"{name}\" does not exist")))
 }
 
-/// What is granted on something that is built in, if it is of this kind.
-fn built_in_acl(context: &Context, id: u32, kind: ObjectKind) -> Option<Acl> {
-    let of_all = match kind {
-        ObjectKind::Schema => context.schema_name_of(id).map(|_| Privileges::USAGE),
-        ObjectKind::Type => context.catalog.user_types().by_oid(id).map(|_| Privileges::USAGE),
-        ObjectKind::Routine => function_name(id).map(|_| Privileges::EXECUTE),
-        ObjectKind::Table => match context.relation(id)? {
-            Relation::System(table) if table.is_public() => Some(Privileges::SELECT),
-            _ => Some(Privileges::NONE),
-        },
+/// The object without a descriptor that has this OID, if it is of this kind.
+fn built_in(context: &Context, id: u32, kind: ObjectKind) -> Option<BuiltIn> {
+    match kind {
+        ObjectKind::Schema => context.schema_name_of(id).map(|_| BuiltIn::Schema(id)),
+        ObjectKind::Type => context.catalog.user_types().by_oid(id).map(|_| BuiltIn::Type(id)),
+        ObjectKind::Routine => BuiltInFunction::by_oid(id).map(|_| BuiltIn::Function(id)),
+        ObjectKind::Table => context.relation(id).map(|_| BuiltIn::Relation(id)),
         _ => None,
-    };
-    Some(Acl(Some(vec![AclItem::new(PUBLIC, SUPERUSER_OID, of_all?)])))
+    }
 }
 
-fn built_in(kind: ObjectKind, acl: &Acl) -> Securable<'_> {
-    Securable { kind, word: "", name: "", owner: SUPERUSER_OID, acl }
+fn on_built_in(context: &Context, roles: &EnabledRoles, objects: &[BuiltIn], kind: ObjectKind, list: &Datum) -> Answer {
+    let acls =
+        Vec::from_iter(objects.iter().map(|object| context.catalog.built_in_acl(context.session.database_id, object)));
+    let objects = Vec::from_iter(objects.iter().zip(&acls).map(|(object, acl)| object.securable(acl)));
+    has_one(roles, &objects, kind, list)
+}
+
+/// On the given column of a system table, or on any.
+fn on_system_columns(context: &Context, roles: &EnabledRoles, id: u32, column: &[Datum], list: &Datum) -> Answer {
+    let Some(table) = layout::table_by_oid(id) else { return Ok(Datum::Null) };
+    let mut columns = BuiltIn::Relation(id).columns();
+    columns.retain(|(own, object)| match column {
+        [Datum::Text(name)] => name.as_str() == *own,
+        [_] => oid_argument(column, 0).is_some_and(|number| *object == BuiltIn::Column(id, number)),
+        _ => true,
+    });
+
+    match column {
+        [Datum::Text(name)] if columns.is_empty() => Err(undefined_column(name, table.name)),
+        _ if columns.is_empty() => Ok(Datum::Null),
+        _ => {
+            let objects = columns.into_iter().map(|(_, object)| object).chain([BuiltIn::Relation(id)]);
+            on_built_in(context, roles, &Vec::from_iter(objects), ObjectKind::Column, list)
+        }
+    }
+}
+
+fn undefined_column(name: &str, relation: &str) -> SqlError {
+    SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\" of relation \"{relation}\" does not exist"))
 }
 
 fn on_object(context: &Context, arguments: &[Datum], kind: ObjectKind) -> Answer {
     let (roles, arguments) = asker(context, arguments, 2)?;
-    let id = object_id(context, &arguments[0], kind)?;
+    let mut id = object_id(context, &arguments[0], kind)?;
+    if kind == ObjectKind::Type {
+        // An array type has the privileges of its element type.
+        id = context.catalog.user_types().by_oid(id).and_then(PgType::element).map_or(id, PgType::oid);
+    }
+
     let found = context.catalog.descriptor(id);
     match found.as_ref().and_then(|found| found.securable()) {
         Some(object) if object.kind == kind || (kind, object.kind) == (ObjectKind::Table, ObjectKind::Sequence) => {
@@ -186,8 +220,8 @@ fn on_object(context: &Context, arguments: &[Datum], kind: ObjectKind) -> Answer
         Some(object) if kind == ObjectKind::Sequence => {
             Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", object.name)))
         }
-        _ => built_in_acl(context, id, kind)
-            .map_or(Ok(Datum::Null), |acl| has_one(&roles, &[built_in(kind, &acl)], kind, &arguments[1])),
+        _ => built_in(context, id, kind)
+            .map_or(Ok(Datum::Null), |object| on_built_in(context, &roles, &[object], kind, &arguments[1])),
     }
 }
 
@@ -196,16 +230,10 @@ fn on_columns(context: &Context, arguments: &[Datum], own: usize) -> Answer {
     let ((roles, arguments), kind) = (asker(context, arguments, own)?, ObjectKind::Column);
     let (id, list) = (object_id(context, &arguments[0], ObjectKind::Table)?, &arguments[own - 1]);
     let Some(table) = context.catalog.table(id) else {
-        let acl = layout::table_by_oid(id).and_then(|_| built_in_acl(context, id, ObjectKind::Table));
-        return acl.map_or(Ok(Datum::Null), |acl| has_one(&roles, &[built_in(ObjectKind::Table, &acl)], kind, list));
+        return on_system_columns(context, &roles, id, &arguments[1..own - 1], list);
     };
     let columns = match &arguments[1..own - 1] {
-        [Datum::Text(name)] => vec![table.column(name).ok_or_else(|| {
-            SqlError::new(
-                code::UNDEFINED_COLUMN,
-                format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
-            )
-        })?],
+        [Datum::Text(name)] => vec![table.column(name).ok_or_else(|| undefined_column(name, &table.name))?],
         [_] => match oid_argument(arguments, 1).and_then(|id| table.column_by_id(id)) {
             Some(column) => vec![column],
             None => return Ok(Datum::Null),

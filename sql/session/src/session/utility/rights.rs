@@ -4,9 +4,9 @@
 //! |---|---|
 //! | the ranges of one table | its owner |
 //! | all ranges, nodes, locks and cluster settings, to see them | members of `pg_read_all_stats`, such as `pg_monitor` |
-//! | cluster settings and the zones of named ranges, to change them | superusers |
+//! | cluster settings and the zones of named ranges, to change them | superusers; for a setting, also roles with ALTER SYSTEM on it |
 
-use sql_catalog::READ_ALL_STATS_OID;
+use sql_catalog::{BuiltIn, Privileges, READ_ALL_STATS_OID};
 use sql_error::SqlError;
 use sql_parser::{SessionsStatement, StatementKind, ZoneTarget};
 
@@ -42,9 +42,21 @@ impl Session {
                     "must be superuser or have privileges of pg_read_all_stats to examine the cluster",
                 ))
             }
+            StatementKind::SetClusterSetting { name, .. }
+                if self.catalog().may_on_built_in(
+                    &self.roles(),
+                    &BuiltIn::parameter(name),
+                    Privileges::ALTER_SYSTEM,
+                ) =>
+            {
+                Ok(())
+            }
             StatementKind::SetClusterSetting { .. }
             | StatementKind::ConfigureZone { target: ZoneTarget::DefaultRange | ZoneTarget::SystemRange, .. } => {
                 self.roles().require_superuser("configure the cluster")
+            }
+            StatementKind::Do { .. } => {
+                self.catalog().require_on_built_in(&self.roles(), &BuiltIn::language("plpgsql")?, Privileges::USAGE)
             }
             StatementKind::ShowDiagnostics => self.roles().require_superuser("read the logs of nodes"),
             _ => Ok(()),
