@@ -50,6 +50,9 @@ pub struct DifferentialArguments {
     /// constraints replace the programs.
     #[arg(long, conflicts_with_all = ["print", "port"])]
     regional: bool,
+    /// Run the programs of jepsen/role-programs, and check that no function runs with more rights than on PostgreSQL.
+    #[arg(long, conflicts_with_all = ["only", "regional"])]
+    roles: bool,
     /// Continue with the next seed after a difference.
     #[arg(long)]
     keep_going: bool,
@@ -77,6 +80,12 @@ pub struct DifferentialArguments {
     /// Use the PostgreSQL test server at this loopback port instead of a fresh one.
     #[arg(long, requires = "port")]
     postgres_port: Option<u16>,
+}
+
+impl DifferentialArguments {
+    fn grammar(&self) -> Option<PathBuf> {
+        self.grammar.clone().or_else(|| self.roles.then(|| crate::data_path("role-programs")))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
@@ -119,7 +128,7 @@ impl Mode {
 pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     if arguments.print {
-        print!("{}", programs::script(arguments.grammar.as_deref(), first)?);
+        print!("{}", programs::script(arguments.grammar().as_deref(), first)?);
         return Ok(());
     }
     if let Some(postgres_port) = arguments.postgres_port {
@@ -139,10 +148,15 @@ async fn compare_seeds(
     gateways: &[u16],
     postgres_port: u16,
 ) -> Result<()> {
-    let includes = |kind| arguments.only.is_none_or(|only| only == kind);
-    let mut programs = Programs::new(arguments.grammar.as_deref(), gateways, postgres_port, arguments.shrink_replays)?;
+    let only = if arguments.roles { Some(Kind::Programs) } else { arguments.only };
+    let includes = |kind| only.is_none_or(|only| only == kind);
+    let mut programs =
+        Programs::new(arguments.grammar().as_deref(), gateways, postgres_port, arguments.shrink_replays)?;
     programs.set_defaults(arguments.force.map(Mode::settings).unwrap_or_default());
     programs.tables_every = arguments.tables_every;
+    if arguments.roles {
+        programs.compare_roles();
+    }
     if let Some(path) = &arguments.script {
         let script = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
         if let Some(report) = programs.compare_script(&script).await? {
@@ -189,7 +203,7 @@ async fn compare_seeds(
     }
 
     if includes(Kind::Programs) && !arguments.regional {
-        println!("from seed {first}: {}", programs.totals);
+        println!("from seed {first}: {}", programs.summary());
         programs.clean_up().await?;
     }
     differing.dedup();
@@ -208,7 +222,7 @@ pub(super) async fn check_programs(cluster: &mut Cluster) -> Result<String> {
     }
 
     programs.clean_up().await?;
-    Ok(programs.totals.to_string())
+    Ok(programs.summary())
 }
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {

@@ -11,6 +11,7 @@ mod database;
 mod generate;
 mod grammar;
 mod outcome;
+mod roles;
 mod session;
 mod shrink;
 mod step;
@@ -39,12 +40,14 @@ pub(super) struct Programs {
     max_replays: usize,
     /// Steps between two comparisons of all tables.
     pub(super) tables_every: usize,
-    pub(super) totals: Totals,
+    totals: Totals,
+    /// Set for role programs.
+    role_coverage: Option<roles::Coverage>,
 }
 
 /// Counts over all programs so far, without the shrinker's replays.
 #[derive(Default)]
-pub(super) struct Totals {
+struct Totals {
     programs: usize,
     steps: usize,
     succeeded: usize,
@@ -84,12 +87,23 @@ impl Programs {
             max_replays,
             tables_every: 1,
             totals: Totals::default(),
+            role_coverage: None,
         })
     }
 
     /// Sets defaults for Meridian's sessions, each as `name = value`.
     pub(super) fn set_defaults(&mut self, settings: &'static [&'static str]) {
         self.meridian.settings = settings;
+    }
+
+    /// Compares who runs each function, instead of rows.
+    pub(super) fn compare_roles(&mut self) {
+        self.role_coverage = Some(roles::Coverage::default());
+    }
+
+    /// One line about all programs so far.
+    pub(super) fn summary(&self) -> String {
+        self.role_coverage.as_ref().map_or_else(|| self.totals.to_string(), ToString::to_string)
     }
 
     /// Runs the program of a seed. If the servers differ, returns a report with a shrunk script.
@@ -105,6 +119,10 @@ impl Programs {
     }
 
     async fn compare_steps(&mut self, name: &str, mut steps: Vec<Step>, order: RowOrder) -> Result<Option<String>> {
+        if let Some(coverage) = &mut self.role_coverage {
+            return roles::compare([&self.meridian, &self.postgres], name, steps, self.max_replays, coverage).await;
+        }
+
         let mut found = self.first_difference(&mut steps, order).await?;
         // A lease that moves can abort any transaction, so a 40001 counts only if the program differs again.
         if let Some((index, difference)) = found.as_ref().filter(|(_, found)| found.is_serialization_failure()) {

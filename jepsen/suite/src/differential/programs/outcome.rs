@@ -51,7 +51,7 @@ impl Outcome {
         self.parts().filter_map(|(_, answer)| Some(answer.as_ref().err()?.state.as_str())).collect()
     }
 
-    fn parts(&self) -> impl Iterator<Item = (&str, &Answer)> {
+    pub fn parts(&self) -> impl Iterator<Item = (&str, &Answer)> {
         self.results.iter().map(|(label, answer)| (label.as_str(), answer)).chain([("tables", &self.tables)])
     }
 

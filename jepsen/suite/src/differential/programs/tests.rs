@@ -156,3 +156,16 @@ fn an_answer_that_one_server_lacks_is_a_difference() {
     assert!(Difference::between(outcome(1), outcome(2), RowOrder::Specified).is_some());
     assert!(Difference::between(outcome(2), outcome(1), RowOrder::Specified).is_some());
 }
+
+#[test]
+fn a_call_may_have_the_rights_of_its_author_or_of_the_same_call_on_postgresql() {
+    let call = |row: &str| roles::Call::parse(row).unwrap();
+    let expected = [call("check|ann|bob"), call("view|ann|postgres")];
+
+    for allowed in ["index|ann|ann", "check|ann|bob", "view|ann|bob"] {
+        assert!(!call(allowed).exceeds(&expected), "{allowed}");
+    }
+    for excess in ["index|ann|bob", "check|ann|postgres"] {
+        assert!(call(excess).exceeds(&expected), "{excess}");
+    }
+}
