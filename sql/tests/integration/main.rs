@@ -6,6 +6,7 @@
 
 mod batched_writes;
 mod beneath;
+mod built_in_privileges;
 mod bulk_loads;
 mod case_folding;
 mod catalog_caches;
