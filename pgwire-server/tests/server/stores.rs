@@ -7,6 +7,7 @@
 //! - `answers`: that release's output for each `<part>-read.sql` after a restart, formatted as by `psql -qAt`.
 
 mod backups;
+mod role_names;
 mod taken_names;
 mod text_rules;
 

@@ -36,6 +36,7 @@ mod operator;
 mod order;
 mod params;
 mod pinned;
+mod precedence;
 mod qualifier;
 mod query;
 mod query_argument;

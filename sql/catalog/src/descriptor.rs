@@ -21,6 +21,7 @@ mod index_terms;
 mod key_collation;
 mod kind;
 mod locale;
+mod naming;
 mod object;
 mod ownership;
 mod pending;
@@ -46,6 +47,7 @@ pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescripto
 pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::{Locale, TextRules};
+pub use naming::{IndexScope, NamedObject, ScopeEntry};
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
@@ -278,6 +280,9 @@ pub struct TableDescriptor {
     /// Set by RESTORE: new row IDs count from this time or later, so they are above the restored ones.
     #[serde(rename = "row_id_floor_ns", default, skip_serializing_if = "Option::is_none")]
     pub row_id_floor_ns: Option<u64>,
+    /// The cluster version at which it got its name; `None` up to version 5. See [`crate::NameRules`].
+    #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
+    pub named_at_version: Option<u32>,
     /// The schema change job that is working on it.
     #[serde(rename = "pending", default, skip_serializing_if = "Option::is_none")]
     pub pending: Option<PendingChange>,

@@ -113,6 +113,7 @@ pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody, UserCast,
 };
+pub use descriptor::{IndexScope, NamedObject, ScopeEntry};
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;
@@ -124,7 +125,7 @@ pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key, vers
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
 pub use readable::{index_of_key, readable_end, readable_key};
-pub use snapshot::{Catalog, EnabledRoles, RelationRef};
+pub use snapshot::{Catalog, EnabledRoles, NameRules, RelationRef};
 pub use sql_extensions::{Extension, Member as ExtensionMember};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,

@@ -61,7 +61,10 @@ impl RoutineDescriptor {
 impl Catalog {
     /// Whether the search path finds a user's type that is older than the built-in type of this name.
     pub fn hides_built_in_type(&self, session: &SessionBase, name: &str) -> bool {
-        let named = |schema: &String| self.type_in(self.schema(session.database_id, schema)?.id, name);
+        let named = |schema: &String| {
+            let found = self.type_in(self.schema(session.database_id, schema)?.id, name);
+            found.filter(|ty| self.name_rules(session).may_replace_built_in(ty.id))
+        };
         // This is the usual case, and needs no privileges.
         if session.search_path.iter().find_map(named).is_none() {
             return false;

@@ -10,6 +10,7 @@ mod dependencies;
 mod extensions;
 mod hierarchy;
 mod legacy;
+mod name_rules;
 mod names;
 mod objects;
 mod partition_parts;
@@ -18,6 +19,7 @@ mod roles;
 mod routines;
 mod user_types;
 
+pub use name_rules::NameRules;
 pub use roles::EnabledRoles;
 
 use std::collections::BTreeSet;

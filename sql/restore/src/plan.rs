@@ -215,7 +215,18 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
     objects.sort_by_key(creation_order);
 
     let mut descriptors = Vec::new();
-    for old in objects {
+    let has_name_rules = draft.target.has_names_under_rules();
+    for mut old in objects {
+        // An index without a scope would not see the newer objects that stand in for the backup's.
+        if has_name_rules && let Descriptor::Table(table) = &mut old {
+            for column in
+                table.columns.iter_mut().filter(|own| !own.function_settings.is_empty() && own.scope.is_none())
+            {
+                let scope = sql_bind::index_functions::frozen_scope(draft.source, column);
+                column.scope = Some(Box::new(sql_catalog::IndexScope { owner: Some(table.owner), ..scope }));
+            }
+        }
+
         let old_id = old.id();
         let mut new = draft.ids.descriptor(old);
         reset_state(&mut new, draft.request);

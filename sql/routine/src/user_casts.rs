@@ -17,7 +17,7 @@ use crate::statements::run_dynamic;
 /// Whether an assignment between two base types calls such a function.
 #[inline]
 pub(crate) fn calls_function(context: &Context, from: PgType, to: PgType) -> bool {
-    let cast = || context.catalog.user_cast(context.session.database_id, from, to);
+    let cast = || context.catalog.applicable_cast(&context.session, from, to);
     from != to && cast().is_some_and(|cast| cast.function.is_some() && cast.context <= CastContext::Assignment)
 }
 

@@ -189,7 +189,7 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
 }
 
 fn user_cast_context(context: &Context, from: &Type, to: &Type) -> Option<CastContext> {
-    context.catalog.user_cast(context.session.database_id, from.base, to.base).map(|cast| cast.context)
+    context.catalog.applicable_cast(&context.session, from.base, to.base).map(|cast| cast.context)
 }
 
 /// Binds and evaluates an expression without column references.

@@ -84,9 +84,13 @@ pub(crate) fn functions_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Ve
 
     let schemas = routine_schemas(ddl, qualifier.pop())?;
     let catalog = ddl.catalog();
-    for function in catalog.routines_named(&schemas, &own).into_iter().map(|routine| FunctionEntry::of_routine(routine))
-    {
-        if found.iter().all(|earlier| earlier.inputs != function.inputs) {
+    for routine in catalog.routines_named(&schemas, &own) {
+        let function = FunctionEntry::of_routine(routine);
+        let fits = |other: &FunctionEntry| sql_functions::Polymorphism::fits(&other.inputs, &function.inputs);
+        let yields = is_in_catalog
+            && ddl.context().yields_to_built_in(routine)
+            && FunctionEntry::built_in(&own).iter().any(fits);
+        if !yields && found.iter().all(|earlier| earlier.inputs != function.inputs) {
             found.push(function);
         }
     }

@@ -84,6 +84,7 @@ pub(crate) async fn create_extension(
         name,
         owner: view.user().id,
         immutable_functions: Vec::new(),
+        named_at_version: None,
         comment,
     };
     ddl.put_descriptor(Descriptor::Extension(extension.clone())).await.and(Ok(Some(extension)))

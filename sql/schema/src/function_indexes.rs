@@ -2,9 +2,9 @@
 
 mod text_search;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use sql_bind::index_functions::{Reachable, rename_stored_schema};
+use sql_bind::index_functions::{Reachable, changed_scope, rename_stored_schema};
 use sql_catalog::{Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility};
 use sql_error::{RetryScope, SqlError, code};
 use sql_parser::Statement;
@@ -12,6 +12,7 @@ use sql_parser::Statement;
 use self::text_search::TextSearchChange;
 use crate::change::{Change, Online};
 use crate::context::Ddl;
+use crate::definitions::functions;
 use crate::reindex::rebuild;
 
 /// Applies the statement's changes of functions, schemas and text search objects to indexes.
@@ -22,24 +23,25 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
     wait_for_dependent_job(ddl, before, &changed).await?;
 
     let text_search = Vec::from_iter(changed.iter().filter_map(|id| TextSearchChange::of(before, &after, *id)));
-    changed.retain(|id| before.routine(*id).or(after.routine(*id)).is_some() || before.schema_by_id(*id).is_some());
+    changed.retain(|id| may_concern_bodies(before, &after, *id));
     if changed.is_empty() && text_search.is_empty() {
         return Ok(());
     }
     retry_if_indexed_meanwhile(ddl, &changed, &text_search)?;
 
-    for id in changed {
+    for &id in &changed {
         check_still_immutable(before, &after, id)?;
         follow_schema_rename(ddl, before, id).await?;
     }
+    Box::pin(update_scopes(ddl, before, &changed)).await?;
 
     let after = ddl.catalog();
     for table in Vec::from_iter(after.tables_with_function_indexes().cloned()) {
         let Some(old_table) = before.table(table.id) else { continue };
         let is_stale = |new: &&ColumnDescriptor| {
             let old = old_table.function_index_columns().find(|old| old.id == new.id);
-            old.is_some_and(|old| needs_rebuild(&Reachable::of(before, old), &Reachable::of(&after, new)))
-                || text_search.iter().any(|change| change.affects(&after, new))
+            old.is_some_and(|old| needs_rebuild((before, old), (&after, new)))
+                || text_search.iter().any(|change| change.affects(before, &after, new))
         };
         let stale: Vec<u32> = table.function_index_columns().filter(is_stale).map(|column| column.id).collect();
         if stale.is_empty() {
@@ -71,6 +73,56 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
     Ok(())
 }
 
+/// Whether a change of this object may change what a function body does.
+fn may_concern_bodies(before: &Catalog, after: &Catalog, id: u32) -> bool {
+    if before.routine(id).or(after.routine(id)).is_some() || before.schema_by_id(id).is_some() {
+        return true;
+    }
+
+    let (old, new) = (before.named_object(id), after.named_object(id));
+    if old == new || after.tables_with_function_indexes().next().is_none() {
+        return false;
+    }
+
+    // Tables come in large numbers, and few bodies name them.
+    let is_named = |name: String| after.routines().any(|routine| routine.body.to_lowercase().contains(&name));
+    let permanent = old.into_iter().chain(new).filter(|object| !after.is_temporary(object.schema_id));
+    before.table(id).or(after.table(id)).is_none() || permanent.map(|object| object.name.to_lowercase()).any(is_named)
+}
+
+/// Stores the scopes that the changed objects enter. The tables of other indexes are not touched.
+async fn update_scopes(ddl: &mut Ddl<'_>, before: &Catalog, changed: &BTreeSet<u32>) -> Result<(), SqlError> {
+    let context = ddl.context();
+    let mut tables = Vec::from_iter(context.catalog.tables_with_function_indexes().cloned());
+    tables.retain(|table| {
+        context.catalog.schema_by_id(table.schema_id).is_some_and(|own| own.database_id == context.session.database_id)
+    });
+    if tables.is_empty() || !ddl.has_name_rules() {
+        return Ok(());
+    }
+
+    for table in tables {
+        let Some(old_table) = before.table(table.id) else { continue };
+        let scopes = BTreeMap::from_iter(table.function_index_columns().filter_map(|new| {
+            let old = old_table.function_index_columns().find(|old| old.id == new.id)?;
+            Some((new.id, changed_scope((before, old), (functions(&context), new), table.owner, changed)?))
+        }));
+        if scopes.is_empty() {
+            continue;
+        }
+
+        ddl.lock_mode = LockMode::AccessExclusive;
+        let mut descriptor = ddl.locked_table(table.id).await?.descriptor().clone();
+        for column in &mut descriptor.columns {
+            if let Some(scope) = scopes.get(&column.id) {
+                column.scope = Some(Box::new(scope.clone()));
+            }
+        }
+        ddl.put_table(descriptor).await?;
+    }
+    Ok(())
+}
+
 /// The statement may have waited for the lock on a function while another transaction built an index that reaches it.
 fn retry_if_indexed_meanwhile(
     ddl: &mut Ddl<'_>,
@@ -84,7 +136,7 @@ fn retry_if_indexed_meanwhile(
     let mut columns = tables.flat_map(|table| table.function_index_columns());
     let is_affected = |column| {
         Reachable::of(&newest, column).functions.keys().any(|id| changed.contains(id))
-            || text_search.iter().any(|change| change.affects(&newest, column))
+            || text_search.iter().any(|change| change.affects(&newest, &newest, column))
     };
     if columns.any(is_affected) {
         return Err(concurrent_use());
@@ -167,14 +219,25 @@ async fn follow_schema_rename(ddl: &mut Ddl<'_>, before: &Catalog, id: u32) -> R
 
         let mut descriptor = table.descriptor().clone();
         descriptor.columns.iter_mut().for_each(|column| rename_stored_schema(column, &old.name, &new.name));
-        if descriptor != *table.descriptor() || table.has_pending_change() {
+        let searches_it = |column: &ColumnDescriptor| {
+            let mut renamed = column.clone();
+            rename_stored_schema(&mut renamed, &old.name, &new.name);
+            renamed != *column
+        };
+        let is_affected = table.function_index_columns().any(searches_it);
+        if is_affected {
             ddl.put_table(descriptor).await?;
         }
     }
     Ok(())
 }
 
-fn needs_rebuild(old: &Reachable, new: &Reachable) -> bool {
+fn needs_rebuild(
+    (before, former): (&Catalog, &ColumnDescriptor),
+    (after, column): (&Catalog, &ColumnDescriptor),
+) -> bool {
+    let (old, new) = (Reachable::of(before, former), Reachable::of(after, column));
+
     // A body calls a function that is gone, so writes fail. The statement that creates it again rebuilds the index.
     let is_broken =
         |name: &String| !sql_bind::is_built_in(name) && new.unmatched.contains(name) && !old.unmatched.contains(name);
@@ -182,6 +245,15 @@ fn needs_rebuild(old: &Reachable, new: &Reachable) -> bool {
         return false;
     }
 
-    !old.functions.keys().eq(new.functions.keys())
+    // A word that matches only tables is most likely a variable.
+    let entries = || former.scope.iter().flat_map(|scope| &scope.entries);
+    let has_new_meaning = new.meanings.iter().any(|(word, id)| match old.meanings.get(word) {
+        Some(previous) => previous != id && (before.table(*previous).is_none() || after.table(*id).is_none()),
+        None => after.table(*id).is_none() && entries().any(|entry| entry.name == word.2 && entry.id != *id),
+    });
+
+    has_new_meaning
+        || old.calls != new.calls
+        || !old.functions.keys().eq(new.functions.keys())
         || old.functions.values().zip(new.functions.values()).any(|(old, new)| !old.computes_same_as(new))
 }

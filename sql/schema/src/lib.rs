@@ -47,6 +47,7 @@ mod lock_table;
 mod migration;
 pub mod mutation;
 mod names;
+mod naming_version;
 mod operator;
 mod ownership;
 mod partition;

@@ -228,6 +228,7 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
         ObjectClass::Operator => context.catalog.operators_named(&schemas, &name),
         _ => context.catalog.routines_named(&schemas, &name),
     };
+    found.retain(|routine| full != name || !context.is_hidden_by_built_in(routine));
     found.retain(|routine| {
         let fits = |written: &[Parameter], with_outputs| {
             types(written, with_outputs) == types(&routine.parameters, with_outputs)

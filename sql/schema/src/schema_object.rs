@@ -98,7 +98,8 @@ async fn create(
     };
     let id = ddl.node.manager.allocate_id().await?;
     let owner = context.session.user().id;
-    ddl.put_descriptor(Descriptor::Object(SchemaObject { id, schema_id, name, owner, definition, comment: None })).await
+    let object = SchemaObject { id, schema_id, name, owner, definition, named_at_version: None, comment: None };
+    ddl.put_descriptor(Descriptor::Object(object)).await
 }
 
 async fn alter(

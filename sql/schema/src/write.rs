@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_bind::index_functions::{Reachable, settings_to_store};
+use sql_bind::index_functions::{Reachable, frozen_scope, new_scope, settings_to_store};
 use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
 use sql_error::SqlError;
 use sql_types::PgType;
@@ -22,6 +22,7 @@ impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
         self.check_built_ins(&descriptor)?;
+        self.record_naming_version(&mut descriptor);
         collation::check_storable(&descriptor, &*self.node.cluster)?;
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
@@ -218,9 +219,20 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
     let context = ddl.context();
     let mut reached = Vec::new();
     for column in table.columns.iter_mut().filter(|column| column.is_virtual()) {
-        if column.function_settings.is_empty() && column.called_functions().next().is_some() {
+        let is_new = column.function_settings.is_empty() && column.called_functions().next().is_some();
+        if is_new {
             column.function_settings = settings_to_store(definitions::functions(&context), column);
+        }
+
+        // A column's new type may have selected other overloads.
+        let old = context.catalog.table(table.id).and_then(|old| old.column_by_id(column.id));
+        if is_new || old.is_some_and(|old| !old.called_functions().eq(column.called_functions())) {
+            if ddl.has_name_rules() {
+                column.scope = Some(Box::new(new_scope(definitions::functions(&context), column, table.owner)));
+            }
             reached.extend(Reachable::of(&context.catalog, column).functions.into_keys());
+        } else if column.scope.as_ref().and_then(|scope| scope.owner).is_some_and(|owner| owner != table.owner) {
+            column.scope = Some(Box::new(frozen_scope(&context.catalog, column)));
         }
     }
 

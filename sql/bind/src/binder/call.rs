@@ -32,7 +32,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
+pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::TransactionId),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
@@ -69,7 +69,7 @@ const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
 type Parameter = (&'static str, Option<&'static str>);
 
 /// The built-in functions whose arguments may be given by name, by how their names begin.
-const PARAMETERS: [(&str, &[Parameter]); 6] = {
+pub(super) const PARAMETERS: [(&str, &[Parameter]); 6] = {
     const ZERO: Option<&str> = Some("0");
     [
         (
@@ -217,7 +217,7 @@ impl Binder<'_> {
         self.call_of(function, args)
     }
 
-    fn built_in_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
+    pub(super) fn built_in_function(&mut self, name: &ast::ObjectName, args: &[FunctionArg]) -> Result<Expr> {
         let name = &*function_name(name)?;
         match name {
             "row" => return self.row_constructor(args),
@@ -534,7 +534,7 @@ pub(super) fn positional(arg: &FunctionArg) -> Result<&Ast> {
 }
 
 /// The operator that is also a function of this name, as `+` is `int4pl`, and the types that it takes such arguments as.
-fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'static str, [PgType; 2])> {
+pub(super) fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'static str, [PgType; 2])> {
     pg_catalog::operators().iter().filter(|operator| operator.function == function).find_map(|operator| {
         let declared = [PgType::from_oid(operator.sides[0])?, PgType::from_oid(operator.sides[1])?];
         let sides = [0, 1].map(|side| if declared[side].is_polymorphic() { given[side] } else { declared[side] });

@@ -411,7 +411,11 @@ impl Binder<'_> {
         let session = self.context.session;
         let is_searched = |schema: &&String| {
             let schema = self.context.catalog.schema(session.database_id, schema);
-            schema.is_none_or(|schema| self.may_use_schema(schema.id) && !self.has_later_relation(schema.id, name))
+            schema.is_none_or(|schema| {
+                self.may_use_schema(schema.id)
+                    && !self.has_later_relation(schema.id, name)
+                    && !self.context.catalog.yields_to_system_table(session, self.author(), schema.id, name)
+            })
         };
         session.search_path.iter().filter(is_searched).cloned().collect()
     }

@@ -90,8 +90,10 @@ impl Binder<'_> {
             self.context.catalog.require_qualifier_usage(self.context.session, &parts)?;
         }
         let Some(own) = parts.last().filter(|own| self.context.catalog.may_have_function(own)) else { return Ok(None) };
+        self.check_skipped_schemas(&parts, args)?;
         let extension =
             self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);
+        let extension = extension.filter(|id| is_built_in(own) || self.name_rules().sees(*id));
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
         let mut found = self.routines_of(&parts)?;
         if is_built_in && !found.is_empty() && !self.has_user_overloads(own) {
@@ -101,10 +103,15 @@ impl Binder<'_> {
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
             return Ok(None);
         }
-        let mut args = self.named_arguments(args)?;
+        let syntax = args;
+        let mut args = self.named_arguments(syntax)?;
         // JDBC sends a parameter of type void in the place of each output, and PostgreSQL passes over those.
         args.retain(|(_, value)| !(matches!(value.op, Op::Param(_)) && value.ty.base == PgType::Void));
         self.declare_row_arguments(&found, &mut args)?;
+
+        let candidates = found.len();
+        self.yield_to_built_in(&parts, &mut found, &args);
+        let has_yielded = found.len() < candidates;
         let chosen = match is_built_in || extension.is_some() {
             true => self.choose_beside_built_in(own, found, &args)?,
             false => {
@@ -121,10 +128,16 @@ impl Binder<'_> {
                 self.record_callee(candidate.0.id);
                 self.routine_call(candidate, args).map(Some)
             }
+            (None, _) if has_yielded && args.iter().any(|(name, _)| name.is_some()) => {
+                self.built_in_function(name, syntax).map(Some)
+            }
             (None, Some(_)) if !super::call::is_implemented(own) => {
                 Err(SqlError::unsupported(format!("the function {own}")))
             }
-            (None, _) if (is_built_in || extension.is_some()) && args.iter().all(|(name, _)| name.is_none()) => {
+            (None, _)
+                if (is_built_in || has_yielded || extension.is_some())
+                    && args.iter().all(|(name, _)| name.is_none()) =>
+            {
                 extension.filter(|_| !is_built_in).into_iter().for_each(|id| self.record_callee(id));
                 self.built_in_call(own, args.into_iter().map(|(_, value)| value).collect()).map(Some)
             }
@@ -243,7 +256,14 @@ impl Binder<'_> {
                 .filter(|routine| routine.name == name)
                 .cloned()
                 .collect(),
-            None => catalog.routines_named(&self.function_schemas(parts)?, name).into_iter().cloned().collect(),
+            None => {
+                let rules = self.name_rules();
+                catalog
+                    .overloads(&self.function_schemas(parts)?, name, false, |id| rules.sees(id))
+                    .into_iter()
+                    .cloned()
+                    .collect()
+            }
         })
     }
 

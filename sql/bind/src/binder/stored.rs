@@ -76,7 +76,7 @@ impl Binder<'_> {
                 continue;
             }
 
-            let view = stored_view(session, column)?;
+            let view = stored_view(self.context, column)?;
             let inlined = self.virtual_column(table, item, column, &view, true)?;
             let is_same_zone = view.settings.changed("TimeZone") == session.settings.changed("TimeZone");
             if resolves_alike(self.context, column) && (is_same_zone || !any_part(&inlined, depends_on_time_zone)) {
@@ -87,11 +87,11 @@ impl Binder<'_> {
         Ok(expressions.into())
     }
 
-    /// A scan with the built-in index expressions that this session must not search too. ON CONFLICT can name those.
+    /// A scan with the index expressions that this session must not search too. ON CONFLICT can name those.
     pub(crate) fn with_unsearchable_columns(&mut self, scan: &Scan) -> Result<Scan> {
         let (table, session) = (&scan.table, self.context.session);
         let mut expressions = scan.virtual_columns.to_vec();
-        for column in table.columns.iter().filter(|column| column.is_virtual() && column.function_settings.is_empty()) {
+        for column in table.columns.iter().filter(|column| column.is_virtual()) {
             if scan.virtual_column(column.id).next().is_none() && !table.is_of_invalid_index(column) {
                 let item = self.item_of(table, &Vec::from_iter(scan.first..scan.first + table.columns.len()));
                 expressions
@@ -117,7 +117,7 @@ impl Binder<'_> {
     /// An index expression that calls user functions, as writers evaluate it. REQUIRES: [`Binder::add_table`] came first.
     pub(crate) fn function_index_column(&mut self, table: &Table, column: &ColumnDescriptor) -> Result<Expr> {
         let item = self.scope().items[0].clone();
-        let view = stored_view(self.context.session, column)?;
+        let view = stored_view(self.context, column)?;
 
         // Only a call can switch to the stored settings.
         let mut value = self.virtual_column(table, &item, column, &view, true)?;
@@ -125,7 +125,7 @@ impl Binder<'_> {
             value = self.virtual_column(table, &item, column, &view, false)?;
         }
 
-        attach_settings(&mut value, column, table.owner);
+        attach_settings(self.context.catalog, &mut value, column, table.owner);
         Ok(value)
     }
 

@@ -113,6 +113,12 @@ pub(super) fn resolve_type(
             },
         );
     };
+    // Some built-in types have further names.
+    let yields = |id: u32| !catalog.name_rules(view).may_replace_built_in(id);
+    if parts.len() == 1 && built_in.is_ok() && found.user_oid().is_some_and(yields) {
+        return built_in;
+    }
+
     if has_modifiers {
         if let DataType::Custom(_, modifiers) = element
             && let Some(typmod) = found.modifier(modifiers)
@@ -138,13 +144,12 @@ fn user_type(catalog: &Catalog, view: &SessionView, parts: &[String], origin: Na
     }
     let path = if origin == NameOrigin::StoredQuery { &view.search_path } else { &catalog.usable_path(view) };
     let parts = Vec::from_iter(parts.iter().map(String::as_str));
-    let found = catalog.resolve_type(view.database_id, path, &parts)?;
+    let found = catalog.resolve_type(view, path, &parts)?;
 
     // Stored text predates row types, so a table must not hide a type that comes later on the path.
     let is_of_relation = |ty: PgType| PgType::relation_of_oid(ty.oid()).is_some();
     if origin != NameOrigin::Client && found.is_some_and(is_of_relation) {
-        let mut all =
-            path.chunks(1).filter_map(|schema| catalog.resolve_type(view.database_id, schema, &parts).ok()?);
+        let mut all = path.chunks(1).filter_map(|schema| catalog.resolve_type(view, schema, &parts).ok()?);
         return Ok(all.find(|ty| !is_of_relation(*ty)).or(found));
     }
     Ok(found)

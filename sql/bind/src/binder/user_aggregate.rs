@@ -14,6 +14,7 @@ use sqlparser::ast;
 use super::call::{CallSyntax, is_built_in, types_of};
 use super::literal::string;
 use super::operator::operand;
+use super::precedence::has_built_in_name;
 use super::routine::{Argument, Candidate, choose, given};
 use super::{Binder, Result, fail, name_parts, refuse_any};
 use crate::tree::{Expr, FrameBound, RoutineCall, UserAggregate};
@@ -44,6 +45,12 @@ impl Binder<'_> {
             return Ok(Vec::new());
         }
         let mut found = self.routines_of(&parts)?;
+        if found.iter().any(|routine| is_one(routine) && !self.name_rules().may_replace_built_in(routine.id))
+            && has_built_in_name(&call.name)
+        {
+            let args = self.trial_arguments(call.args)?;
+            self.yield_to_built_in(&parts, &mut found, &args);
+        }
 
         // If plain functions share the name, the arguments decide.
         let has_built_in = is_built_in(&call.name) && !is_aggregate(&call.name);

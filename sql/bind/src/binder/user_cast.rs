@@ -16,7 +16,7 @@ const SIGNATURES_MAX: usize = 1024;
 impl Binder<'_> {
     /// The user-defined cast between two types, or between their elements.
     pub(super) fn user_cast(&self, from: PgType, to: PgType) -> Option<UserCast> {
-        let find = |from, to| self.context.catalog.user_cast(self.context.session.database_id, from, to);
+        let find = |from, to| self.context.catalog.applicable_cast(self.context.session, from, to);
         let cast = (from != to).then(|| find(from, to).or_else(|| find(from.element()?, to.element()?)))??;
 
         let is_stored = self.pinned.is_some() || self.is_stored_text || self.is_within_view();
@@ -62,8 +62,11 @@ impl Binder<'_> {
         accepts: impl Fn(&[Type]) -> bool,
     ) -> Result<()> {
         let catalog = self.context.catalog;
-        let is_applied =
-            |cast: &UserCast| cast.context == CastContext::Implicit && catalog.domains_of(cast.target).next().is_none();
+        let is_applied = |cast: &UserCast| {
+            cast.context == CastContext::Implicit
+                && catalog.domains_of(cast.target).next().is_none()
+                && self.name_rules().sees(cast.id)
+        };
         let casts = Vec::from_iter(catalog.user_casts(self.context.session.database_id).filter(is_applied));
         // A stored definition would resolve again, with the casts of that time.
         if casts.is_empty() || self.recording.is_some() || self.pinned.is_some() {

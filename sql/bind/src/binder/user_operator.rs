@@ -43,10 +43,17 @@ impl Binder<'_> {
         }
 
         let given = Vec::from_iter(operands.iter().map(|ty| ty.base));
+        let rules = self.name_rules();
+        let schemas = self.function_schemas(&[qualifier, &[symbol.to_owned()]].concat())?;
+        let is_candidate = |id: u32| {
+            rules.sees(id)
+                && (!qualifier.is_empty()
+                    || rules.may_take_call(id, operands.iter().map(|ty| ty.declared()))
+                    || !has_built_in_operator(symbol, operands))
+        };
+
         let mut candidates = Vec::new();
-        for operator in
-            catalog.operators_named(&self.function_schemas(&[qualifier, &[symbol.to_owned()]].concat())?, symbol)
-        {
+        for operator in catalog.overloads(&schemas, symbol, true, is_candidate) {
             let types =
                 operator.inputs().map(|input| Ok(catalog.type_of(input.ty)?.base)).collect::<Result<Vec<_>>>()?;
             candidates.extend(Polymorphism::fits(&types, &given).then_some((operator, types)));
@@ -142,6 +149,17 @@ impl Binder<'_> {
 pub(super) fn qualifier_of(op: &ast::BinaryOperator) -> Vec<String> {
     let ast::BinaryOperator::PGCustomBinaryOperator(parts) = op else { return Vec::new() };
     parts[..parts.len() - 1].iter().flat_map(|part| qualified_name(part).unwrap_or_default()).collect()
+}
+
+/// Whether a built-in operator takes these operands.
+fn has_built_in_operator(symbol: &str, operands: &[&Type]) -> bool {
+    let types = Vec::from_iter(operands.iter().copied().cloned());
+    let given = Vec::from_iter(types.iter().map(|ty| ty.base));
+    let has_extension_type = given.iter().any(|ty| ty.is_from_extension());
+
+    built_in_signatures(symbol).iter().any(|declared| Polymorphism::fits(declared, &given))
+        || sql_functions::resolve(symbol, &types).is_ok_and(|own| own.extension().is_none() || has_extension_type)
+        || (has_extension_type && Comparison::by_symbol(symbol).is_some() && common_type(given.iter().copied()).is_ok())
 }
 
 fn built_in_signatures(symbol: &str) -> Vec<Vec<PgType>> {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::{Collation, Domain, PgType, Type};
 
 use super::acl::Acl;
+use super::naming::IndexScope;
 use super::tuning::ColumnTuning;
 use crate::definition::StoredDefinition;
 
@@ -38,6 +39,9 @@ pub struct ColumnDescriptor {
     /// For an index expression or predicate that calls user functions, the settings that they run with. Otherwise empty.
     #[serde(rename = "function_settings", default, skip_serializing_if = "Vec::is_empty")]
     pub function_settings: Vec<(String, String)>,
+    /// The objects that the bodies of those functions may name. `None` if the index predates cluster version 6.
+    #[serde(rename = "scope", default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<Box<IndexScope>>,
     /// Whether NULL is allowed.
     #[serde(rename = "nullable")]
     pub nullable: bool,
@@ -94,6 +98,7 @@ impl ColumnDescriptor {
             collation: ty.collation,
             applies_collations: false,
             function_settings: Vec::new(),
+            scope: None,
             nullable: true,
             default: None,
             missing: None,

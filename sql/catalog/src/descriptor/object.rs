@@ -26,6 +26,9 @@ pub struct SchemaObject {
     /// Its class and contents.
     #[serde(rename = "definition")]
     pub definition: ObjectDefinition,
+    /// The cluster version at which it got its name; `None` up to version 5. See [`crate::NameRules`].
+    #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
+    pub named_at_version: Option<u32>,
     /// Set by COMMENT ON.
     #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,

@@ -354,6 +354,9 @@ pub struct ExtensionDescriptor {
     /// The OIDs of its stable functions that ALTER FUNCTION has declared immutable. They are the same in every cluster.
     #[serde(rename = "immutable_functions", default, skip_serializing_if = "Vec::is_empty")]
     pub immutable_functions: Vec<u32>,
+    /// The cluster version at which it got its name; `None` up to version 5. See [`crate::NameRules`].
+    #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
+    pub named_at_version: Option<u32>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,

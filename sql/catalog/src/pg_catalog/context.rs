@@ -321,7 +321,7 @@ impl Names for Context {
 
     fn function_oid(&self, name: &str) -> Option<u32> {
         match self.routines_called(name)[..] {
-            [only] => Some(only.id),
+            [only] if built_in_name(name).is_none() || !self.yields_to_built_in(only) => Some(only.id),
             _ => built_in_name(name).and_then(|name| function_id(&name)).or_else(|| self.find_member(name, None)),
         }
     }

@@ -54,17 +54,23 @@ impl Catalog {
             _ => self.schema(session.database_id, name).map(|schema| schema.id),
         };
 
+        let rules = self.name_rules(session);
         let found = match parts {
             [.., schema, name] => {
                 let missing =
                     || SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));
-                self.object_in(schema_id(schema).ok_or_else(missing)?, class, name)
+                self.object_in(schema_id(schema).ok_or_else(missing)?, class, name).filter(|own| rules.sees(own.id))
             }
             [name] => {
                 let path = self.usable_path(session);
                 let implicit = path.iter().all(|schema| schema != "pg_catalog").then_some(PG_CATALOG_OID);
                 let mut schemas = implicit.into_iter().chain(path.iter().filter_map(|schema| schema_id(schema)));
-                schemas.find_map(|schema| self.object_in(schema, class, name))
+                let is_candidate = |own: &&SchemaObject| {
+                    own.id < FIRST_USER_ID
+                        || (rules.sees(own.id)
+                            && (built_in::by_alias(class, parts).is_none() || rules.may_replace_built_in(own.id)))
+                };
+                schemas.find_map(|schema| self.object_in(schema, class, name).filter(is_candidate))
             }
             [] => None,
         };
@@ -144,6 +150,7 @@ pub(super) fn of_extension(extension: &ExtensionDescriptor) -> Option<SchemaObje
             template: DictionaryTemplate::Unaccent,
             options,
         }),
+        named_at_version: extension.named_at_version,
         comment: None,
     })
 }

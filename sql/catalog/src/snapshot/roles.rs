@@ -213,7 +213,17 @@ impl Catalog {
     /// 42501 for a schema that it may not use; those of [`Catalog::resolve`].
     pub fn resolve_for(&self, session: &SessionBase, parts: &[&str]) -> Result<Option<RelationRef>, SqlError> {
         self.require_qualifier_usage(session, parts)?;
-        self.resolve(session.database_id, &self.usable_path(session), parts)
+
+        let mut path = self.usable_path(session);
+        if let [name] = parts {
+            // Statements about sequences and indexes cannot mean a system table.
+            let yields = |schema_id: u32| {
+                matches!(self.relation(schema_id, name), Some(RelationRef::Table(_)))
+                    && self.yields_to_system_table(session, None, schema_id, name)
+            };
+            path.retain(|schema| self.schema(session.database_id, schema).is_none_or(|schema| !yields(schema.id)));
+        }
+        self.resolve(session.database_id, &path, parts)
     }
 }
 

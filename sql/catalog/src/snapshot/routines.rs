@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_context::SessionBase;
 use sql_types::{PgType, Type};
 
 use super::Catalog;
@@ -25,12 +26,12 @@ impl Catalog {
 
     /// The routines of a name in these schemas, in their order. One hides those in later schemas that take the same types.
     pub fn routines_named(&self, schemas: &[u32], name: &str) -> Vec<&Arc<RoutineDescriptor>> {
-        self.overloads(schemas, name, false)
+        self.overloads(schemas, name, false, |_| true)
     }
 
     /// Like [`Catalog::routines_named`], for the user-defined operators with a symbol.
     pub fn operators_named(&self, schemas: &[u32], symbol: &str) -> Vec<&Arc<RoutineDescriptor>> {
-        self.overloads(schemas, symbol, true)
+        self.overloads(schemas, symbol, true, |_| true)
     }
 
     /// The user-defined casts of a database.
@@ -47,9 +48,14 @@ impl Catalog {
         self.user_casts(database_id).find(|cast| cast.source == source && cast.target == target)
     }
 
+    /// The same, if it applies to the session's current statement.
+    pub fn applicable_cast(&self, session: &SessionBase, source: PgType, target: PgType) -> Option<UserCast> {
+        self.user_cast(session.database_id, source, target).filter(|cast| self.name_rules(session).sees(cast.id))
+    }
+
     /// The routines in these schemas whose names compete with that of `routine`.
     pub fn overloads_of(&self, schemas: &[u32], routine: &RoutineDescriptor) -> Vec<&Arc<RoutineDescriptor>> {
-        self.overloads(schemas, &routine.name, routine.operator.is_some())
+        self.overloads(schemas, &routine.name, routine.operator.is_some(), |_| true)
     }
 
     /// Whether any database has a routine or an operator of this name. Quick.
@@ -57,14 +63,21 @@ impl Catalog {
         self.routine_names.contains_key(name)
     }
 
-    fn overloads(&self, schemas: &[u32], name: &str, is_operator: bool) -> Vec<&Arc<RoutineDescriptor>> {
+    /// The routines or operators of a name, as if only those existed whose OIDs pass a test.
+    pub fn overloads(
+        &self,
+        schemas: &[u32],
+        name: &str,
+        is_operator: bool,
+        mut is_candidate: impl FnMut(u32) -> bool,
+    ) -> Vec<&Arc<RoutineDescriptor>> {
         let mut found: Vec<&Arc<RoutineDescriptor>> = Vec::new();
         for schema in schemas {
             let named = self.routine_names.get(name).into_iter().flatten().filter_map(|id| self.routine(*id));
             for routine in
                 named.filter(|routine| routine.schema_id == *schema && routine.operator.is_some() == is_operator)
             {
-                if found.iter().all(|earlier| earlier.signature() != routine.signature()) {
+                if is_candidate(routine.id) && found.iter().all(|earlier| earlier.signature() != routine.signature()) {
                     found.push(routine);
                 }
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_context::SessionBase;
 use sql_context::names::unaliased_schema;
 use sql_error::{SqlError, code};
 use sql_types::{PgType, UserKind, UserTypes};
@@ -46,10 +47,16 @@ impl Catalog {
     /// Those of [`Catalog::resolve`].
     pub fn resolve_type(
         &self,
-        database_id: u32,
+        session: &SessionBase,
         search_path: &[String],
         parts: &[&str],
     ) -> Result<Option<PgType>, SqlError> {
+        let database_id = session.database_id;
+        let is_seen = |ty: &PgType| {
+            let id = ty.user_oid().or_else(|| Some(self.extension_of_type(database_id, *ty)?.id));
+            id.is_none_or(|id| self.name_rules(session).sees(id))
+        };
+
         self.resolve(database_id, search_path, parts)?;
         let (schemas, name) = match parts {
             [.., schema, name] => (vec![unaliased_schema(schema, search_path)], name),
@@ -62,7 +69,9 @@ impl Catalog {
             };
             let elements = std::iter::successors(name.strip_prefix('_'), |rest| rest.strip_prefix('_'));
             let mut elements = elements.filter_map(|element| self.type_in(schema.id, element));
-            named(name).or_else(|| elements.find(|ty| self.array_type_name(ty) == *name)?.pg_type().array())
+            named(name)
+                .or_else(|| elements.find(|ty| self.array_type_name(ty) == *name)?.pg_type().array())
+                .filter(is_seen)
         }))
     }
 

@@ -20,6 +20,7 @@ fn descriptors() {
         name: "pg_trgm".into(),
         owner: 10,
         immutable_functions: Vec::new(),
+        named_at_version: None,
         comment: comment(),
     };
     golden.json(
@@ -29,6 +30,10 @@ fn descriptors() {
     golden.json(
         "ExtensionDescriptor, with members",
         ExtensionDescriptor { required: vec![3], members: vec![4], ..extension.clone() },
+    );
+    golden.json(
+        "ExtensionDescriptor, with a version",
+        ExtensionDescriptor { named_at_version: Some(6), ..extension.clone() },
     );
     let user_type = user_type(golden);
 
@@ -97,10 +102,17 @@ fn schema_object(golden: &mut Golden) -> SchemaObject {
         Collation(collation), Configuration(mappings), Dictionary(dictionary),
     });
 
-    golden.json(
-        "SchemaObject",
-        SchemaObject { id: 1, schema_id: 2, name: "plain".into(), owner: 10, definition, comment: comment() },
-    )
+    let object = SchemaObject {
+        id: 1,
+        schema_id: 2,
+        name: "plain".into(),
+        owner: 10,
+        definition,
+        named_at_version: None,
+        comment: comment(),
+    };
+    golden.json("SchemaObject, with a version", SchemaObject { named_at_version: Some(6), ..object.clone() });
+    golden.json("SchemaObject", object)
 }
 
 fn comment() -> Option<String> {

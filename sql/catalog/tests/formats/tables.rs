@@ -43,6 +43,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         row_security: row_security(golden, view.clone()),
         names_routines: true,
         row_id_floor_ns: None,
+        named_at_version: None,
         pending: None,
         parents: Vec::new(),
         partition_bound: None,
@@ -66,6 +67,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden
         .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });
+    golden.json("TableDescriptor, named", TableDescriptor { named_at_version: Some(6), ..Default::default() });
     pending_change(golden);
     golden.json_variants(variants!(TableLocality: PrimaryRegion, Region("eu".into()), ByRow(1), Global));
     golden.json(
@@ -154,6 +156,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         applies_collations: false,
         array_dimensions: None,
         function_settings: Vec::new(),
+        scope: None,
         nullable: false,
         default: Some(StoredDefinition::Legacy("3".into())),
         missing: Some("4".into()),
@@ -172,6 +175,10 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     golden.json("ColumnDescriptor, with a collation", collated);
     let function_settings = vec![("TimeZone".into(), "UTC".into())];
     golden.json("ColumnDescriptor, with function settings", ColumnDescriptor { function_settings, ..column.clone() });
+    let entry = ScopeEntry { id: 1, schema_id: 2, name: "fold".into(), owner: 20, replaces_built_in: true };
+    let entries = vec![golden.json("ScopeEntry", entry)];
+    let scope = Some(Box::new(golden.json("IndexScope", IndexScope { owner: Some(10), entries })));
+    golden.json("ColumnDescriptor, with a scope", ColumnDescriptor { scope, ..column.clone() });
     golden.json("ColumnDescriptor, inherited", ColumnDescriptor { only_inherited: true, ..column.clone() });
     golden.json("ColumnDescriptor, with dimensions", ColumnDescriptor { array_dimensions: Some(2), ..column.clone() });
     golden.json("ColumnDescriptor", column)

@@ -8,7 +8,7 @@ use sql_catalog::{
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
 };
-use sql_catalog::{AggregateDefinition, AggregateMode, BuiltInAcls, OperatorDefinition};
+use sql_catalog::{AggregateDefinition, AggregateMode, BuiltInAcls, IndexScope, OperatorDefinition, ScopeEntry};
 
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 
@@ -23,7 +23,7 @@ visit_fields! {
     ExtensionDescriptor {
         ids: [id: Own, schema_id: Reference, required: Reference, members: Reference, owner: Role],
         nested: [],
-        plain: [name, immutable_functions, comment]
+        plain: [name, immutable_functions, named_at_version, comment]
     }
 
     // `pending` and `lock` are not restored.
@@ -34,15 +34,17 @@ visit_fields! {
             comments, partition_bound],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
             is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key,
-            text_rules, is_detach_pending]
+            text_rules, is_detach_pending, named_at_version]
     }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {
         ids: [sequence_id: Reference],
-        nested: [ty, domain, collation, default, generated, acl],
+        nested: [ty, domain, collation, default, generated, acl, scope],
         plain: [id, name, typmod, applies_collations, function_settings, nullable, missing, identity, hidden,
             only_inherited, tuning, array_dimensions]
     }
+    IndexScope { ids: [owner: Role], nested: [entries], plain: [] }
+    ScopeEntry { ids: [id: Reference, schema_id: Reference, owner: Role], nested: [], plain: [name, replaces_built_in] }
     IndexDescriptor {
         ids: [id: Own, index_id: Own, parent: Reference],
         nested: [columns],

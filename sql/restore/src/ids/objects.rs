@@ -6,7 +6,11 @@ use sql_types::{Collation, KeyCollation};
 use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 
 visit_fields! {
-    SchemaObject { ids: [id: Own, schema_id: Reference, owner: Role], nested: [definition], plain: [name, comment] }
+    SchemaObject {
+        ids: [id: Own, schema_id: Reference, owner: Role],
+        nested: [definition],
+        plain: [name, named_at_version, comment]
+    }
     IndexColumn { ids: [], nested: [collation], plain: [column_id, descending, nulls_first] }
     KeyCollation { ids: [], nested: [declared], plain: [collator, version, unicode_version] }
 }

@@ -1,7 +1,7 @@
 //! Finds the index functions that a changed text search configuration or dictionary may affect.
 //!
 //! A body is text, and can compute a configuration's name. A text search call therefore counts as a use of every
-//! object in its database, unless its first argument is a literal that names another one.
+//! object that the index sees, unless its first argument is a literal that names another one.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,9 @@ pub(super) struct TextSearchChange {
     /// Its former name, if that has changed and no other object has it.
     lost_name: Option<String>,
     is_dropped: bool,
+    is_redefined: bool,
+    /// Its OID, and those of the configurations that use it.
+    ids: BTreeSet<u32>,
 }
 
 impl TextSearchChange {
@@ -48,12 +51,21 @@ impl TextSearchChange {
             names: users.chain(old).chain(new).map(|object| object.name.to_lowercase()).collect(),
             lost_name: is_name_lost.then(|| object.name.to_lowercase()),
             is_dropped: new.is_none(),
+            is_redefined: old.zip(new).is_some_and(|(old, new)| old.definition != new.definition),
+            ids: after.referrers(id).into_iter().chain([id]).collect(),
         })
     }
 
     /// Whether an index expression may give other results now.
-    pub fn affects(&self, catalog: &Catalog, column: &ColumnDescriptor) -> bool {
-        let functions = Reachable::of(catalog, column).functions;
+    pub fn affects(&self, before: &Catalog, catalog: &Catalog, column: &ColumnDescriptor) -> bool {
+        let Reachable { functions, mut seen, computes_configuration, .. } = Reachable::of(catalog, column);
+        seen.extend(Reachable::of(before, column).seen);
+
+        // A row can hold the OID of an object that is out of scope.
+        let may_be_stored = computes_configuration && self.is_redefined;
+        if !may_be_stored && seen.is_disjoint(&self.ids) {
+            return false;
+        }
 
         // Calls that need a missing object fail. The statement that provides it again rebuilds the index.
         if let Some(lost) = &self.lost_name {

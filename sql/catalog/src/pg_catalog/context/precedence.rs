@@ -1,10 +1,15 @@
 //! The cases in which an unqualified name means a user's object although a built-in one has that name.
+//!
+//! They apply only to the objects that [`crate::NameRules`] allows to replace built-in ones.
 
+use sql_context::SessionBase;
 use sql_types::PgType;
 
 use super::Context;
+use crate::pg_catalog::builtin::operators;
+use crate::pg_catalog::function_entry::FunctionEntry;
 use crate::pg_catalog::layout;
-use crate::{Extension, PG_CATALOG_OID, RoutineDescriptor};
+use crate::{Catalog, Extension, PG_CATALOG_OID, RoutineDescriptor};
 
 /// Built-in functions that PostgreSQL lacks, so its applications may use their names.
 const OVERRIDABLE: [&str; 3] =
@@ -42,6 +47,22 @@ impl Context {
         if earlier.any(|schema| schema == routine.schema_id) { Precedence::Earlier } else { Precedence::Later }
     }
 
+    /// Whether a routine's unqualified name means a built-in function or operator wherever one fits.
+    pub fn yields_to_built_in(&self, routine: &RoutineDescriptor) -> bool {
+        let inputs = routine.inputs().map(|input| input.ty.pg_type());
+        !self.catalog.name_rules(&self.session).may_take_call(routine.id, inputs)
+            && (!FunctionEntry::built_in(&routine.name).is_empty()
+                || OVERRIDABLE.contains(&routine.name.as_str())
+                || operators().iter().any(|operator| operator.symbol == routine.name))
+    }
+
+    /// Whether a built-in function with the same name and inputs hides a routine that [yields](Self::yields_to_built_in).
+    pub fn is_hidden_by_built_in(&self, routine: &RoutineDescriptor) -> bool {
+        let inputs = FunctionEntry::of_routine(routine).inputs;
+        self.yields_to_built_in(routine)
+            && FunctionEntry::built_in(&routine.name).iter().any(|built_in| built_in.inputs == inputs)
+    }
+
     /// Whether a call of a built-in or extension's function needs its schema, because a user's function may take it.
     pub fn may_hide_built_in(&self, name: &str, arguments: usize) -> bool {
         self.catalog.has_routine_named(name)
@@ -53,6 +74,7 @@ impl Context {
     /// The schemas to search for a relation of this name.
     pub(super) fn relation_schemas(&self, name: &str) -> Vec<u32> {
         let mut schemas = self.searched_schemas();
+        schemas.retain(|schema| !self.catalog.yields_to_system_table(&self.session, None, *schema, name));
         if layout::table("pg_catalog", name).is_some_and(layout::SystemTable::is_searched_last) {
             schemas.sort_by_key(|schema| *schema == PG_CATALOG_OID);
         }
@@ -62,5 +84,28 @@ impl Context {
     /// Whether the name of a built-in type means a user's type.
     pub(super) fn is_built_in_type_hidden(&self, ty: PgType) -> bool {
         !ty.is_from_extension() && self.catalog.hides_built_in_type(&self.session, ty.element().unwrap_or(ty).typname())
+    }
+}
+
+impl Catalog {
+    /// Whether an unqualified name skips a user's relation in this schema, because a system table has that name. `author`
+    /// owns the routine whose body has the name.
+    pub fn yields_to_system_table(
+        &self,
+        session: &SessionBase,
+        author: Option<u32>,
+        schema_id: u32,
+        name: &str,
+    ) -> bool {
+        if self.relation(schema_id, name).is_none() {
+            return false;
+        }
+
+        let is_installed = |extension: &str| self.extension(session.database_id, extension).is_some();
+        let listed = session.search_path.iter().map(String::as_str).filter(|schema| *schema == "information_schema");
+        let system = listed.chain(["pg_catalog"]).find_map(|schema| layout::table(schema, name));
+        system.filter(|table| table.extension().is_none_or(is_installed)).is_some_and(|table| {
+            !self.may_hide_relation(&self.name_rules(session).written_by(author), schema_id, name, table.schema)
+        })
     }
 }

@@ -43,7 +43,7 @@ impl Context {
     /// Whether an unqualified name finds this routine.
     pub(in crate::pg_catalog) fn is_routine_visible(&self, routine: &RoutineDescriptor) -> bool {
         let hides = |built_in: &Operator| built_in.symbol == routine.name && built_in.sides == routine.operand_oids();
-        if routine.operator.is_some() && operators().iter().any(hides) {
+        if (routine.operator.is_some() && operators().iter().any(hides)) || self.is_hidden_by_built_in(routine) {
             return false;
         }
         self.catalog.overloads_of(&self.function_schemas(), routine).iter().any(|found| found.id == routine.id)
@@ -51,7 +51,7 @@ impl Context {
 
     /// A routine's name, qualified unless the search path finds it.
     pub fn routine_display_name(&self, routine: &RoutineDescriptor) -> String {
-        match self.is_routine_visible(routine) {
+        match self.is_routine_visible(routine) && !self.yields_to_built_in(routine) {
             true if routine.operator.is_some() => routine.name.clone(),
             false if routine.operator.is_some() => {
                 format!(
@@ -85,7 +85,11 @@ impl Context {
     /// The routines of a possibly qualified, possibly quoted name in a text.
     pub(in crate::pg_catalog) fn routines_called(&self, text: &str) -> Vec<&Arc<RoutineDescriptor>> {
         match qualified_name(text).ok().as_deref() {
-            Some([name]) => self.catalog.routines_named(&self.function_schemas(), name),
+            Some([name]) => {
+                let mut found = self.catalog.routines_named(&self.function_schemas(), name);
+                found.retain(|routine| !self.is_hidden_by_built_in(routine));
+                found
+            }
             Some([.., schema, name]) => self.catalog.routines_named(self.schema_id_of(schema).as_slice(), name),
             _ => Vec::new(),
         }

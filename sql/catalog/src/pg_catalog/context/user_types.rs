@@ -78,7 +78,7 @@ impl Context {
         let parts = qualified_name(element).ok()?;
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let path = self.catalog.usable_path(&self.session);
-        let found = self.catalog.resolve_type(self.session.database_id, &path, &parts).ok()??;
+        let found = self.catalog.resolve_type(&self.session, &path, &parts).ok()??;
         if element.len() < text.len() { found.array() } else { Some(found) }
     }
 }

@@ -37,7 +37,18 @@ const STANDARD: [(Collation, &str, &str); 4] = [
 
 pub(super) static BY_OID: LazyLock<BTreeMap<u32, SchemaObject>> = LazyLock::new(|| {
     let object = |(id, name, definition)| {
-        (id, SchemaObject { id, schema_id: PG_CATALOG_OID, name, owner: SUPERUSER_OID, definition, comment: None })
+        (
+            id,
+            SchemaObject {
+                id,
+                schema_id: PG_CATALOG_OID,
+                name,
+                owner: SUPERUSER_OID,
+                definition,
+                named_at_version: None,
+                comment: None,
+            },
+        )
     };
     collations().chain(text_search()).map(object).collect()
 });

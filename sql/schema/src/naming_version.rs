@@ -1,0 +1,33 @@
+//! Records the cluster version at which an object got its name. See [`sql_catalog::NameRules`].
+
+use sql_catalog::{Descriptor, NamedObject};
+
+use crate::context::Ddl;
+
+impl Ddl<'_> {
+    /// Whether all nodes apply the rules for names between roles. Another node's gate may have opened first.
+    pub(crate) fn has_name_rules(&self) -> bool {
+        self.naming_version() >= Some(NamedObject::RULES_VERSION) || self.catalog().has_names_under_rules()
+    }
+
+    /// Sets the `named_at_version` of an object that is about to be written.
+    pub(crate) fn record_naming_version(&self, descriptor: &mut Descriptor) {
+        let catalog = self.catalog();
+        let old = catalog.named_object(descriptor.id());
+        let (name, schema_id, version) = match descriptor {
+            Descriptor::Table(own) => (&own.name, own.schema_id, &mut own.named_at_version),
+            Descriptor::Type(own) => (&own.name, own.schema_id, &mut own.named_at_version),
+            Descriptor::Routine(own) => (&own.name, own.schema_id, &mut own.named_at_version),
+            Descriptor::Object(own) => (&own.name, own.schema_id, &mut own.named_at_version),
+            Descriptor::Extension(own) => (&own.name, own.schema_id, &mut own.named_at_version),
+            _ => return,
+        };
+
+        // An ordinary role must not carry an old name's precedence onto the search paths of others.
+        let may_move = || self.roles().has(sql_catalog::DATABASE_OWNER_OID);
+        match old.filter(|old| old.name == name.as_str() && (old.schema_id == schema_id || may_move())) {
+            Some(old) => *version = old.named_at_version,
+            None => *version = self.naming_version().filter(|own| *own >= NamedObject::RULES_VERSION).or(*version),
+        }
+    }
+}
