@@ -28,6 +28,7 @@ mod export;
 mod file;
 #[cfg(test)]
 mod formats;
+mod hidden_history;
 mod job;
 mod last_success;
 mod leases;

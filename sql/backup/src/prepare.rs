@@ -18,6 +18,7 @@ use crate::pager::format_time;
 use crate::plan::plan;
 use crate::revisions::system_spans;
 use crate::scope::Scope;
+use crate::selection::Selection;
 use crate::store::Access;
 
 /// Holds random bytes from the cluster's first backup on. No backup includes it.
@@ -90,12 +91,7 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
         node.destinations.authorize(&roles, &request.collection, sql_destination::Usage::Write).await?;
 
         let (mut payload, parent) = locate(node, &request).await?;
-        let mut manifest = payload.empty_manifest(parent.as_ref());
-        if let Some(parent) = &parent {
-            check_parent(&manifest, parent, &payload.access.subdirectory)?;
-        }
-        let selection = plan(&node.database, &mut manifest, parent.as_ref()).await?;
-        crate::privileges::authorize(&node.manager, &selection, manifest.end, request.owner).await?;
+        let (manifest, selection) = plan_permitted(node, &payload, parent.as_ref(), request.owner).await?;
         if request.verifies_restore {
             node.cluster.require(VERIFY_RESTORE)?;
             node.destinations.authorize(&roles, &request.collection, sql_destination::Usage::Read).await?;
@@ -125,6 +121,29 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
             },
         })
     })
+}
+
+/// Plans the backup with as much history as the role may read.
+async fn plan_permitted(
+    node: &Node,
+    payload: &BackupPayload,
+    parent: Option<&Manifest>,
+    role: u32,
+) -> Result<(Manifest, Selection), SqlError> {
+    let mut manifest = payload.empty_manifest(parent);
+    if let Some(parent) = parent {
+        check_parent(&manifest, parent, &payload.access.subdirectory)?;
+    }
+    let mut selection = plan(&node.database, &mut manifest, parent).await?;
+    crate::privileges::authorize(&node.manager, &selection, manifest.end, role).await?;
+
+    let permitted = crate::hidden_history::permitted_start(node, &selection, &manifest, role).await?;
+    if let Some(start) = permitted {
+        manifest = payload.empty_manifest(parent);
+        manifest.raise_history_start(start);
+        selection = plan(&node.database, &mut manifest, parent).await?;
+    }
+    Ok((manifest, selection))
 }
 
 /// Finds the parent, and chooses the timestamp and the directory.

@@ -41,6 +41,7 @@ mod qualifier;
 mod query;
 mod query_argument;
 mod recording;
+mod relation_read;
 mod resolve;
 mod rights;
 mod routine;
@@ -70,6 +71,7 @@ pub use call::is_built_in;
 pub use collation::find_collation;
 pub use names::{find_relation, find_table, name_parts, normalize};
 pub use query::{Output, Query, is_bare, only_expression};
+pub use relation_read::RelationRead;
 pub use resolve::Site;
 pub use routine::ProcedureCall;
 pub use routine_type::routine_type;
@@ -112,6 +114,8 @@ pub struct Binder<'a> {
     pub tables: BTreeSet<u32>,
     /// Those of them whose rows it may read.
     pub scanned: BTreeSet<u32>,
+    /// What it reads, if the catalog [has later privileges](sql_catalog::Catalog::has_later_privileges).
+    pub past_reads: Vec<std::sync::Arc<RelationRead>>,
     /// Those of them that the checks and actions of foreign keys may use, each with the mode for that.
     pub key_locks: BTreeSet<sql_catalog::TableUse>,
     /// A locking clause of one of its queries, as it is written.
@@ -179,6 +183,7 @@ impl<'a> Binder<'a> {
             columns: Vec::new(),
             tables: BTreeSet::new(),
             scanned: BTreeSet::new(),
+            past_reads: Vec::new(),
             key_locks: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,

@@ -22,8 +22,9 @@ pub mod dml;
 pub mod tree;
 
 pub use binder::{
-    Binder, Clause, ColumnInfo, HiddenFields, Output, ProcedureCall, Query, Site, Source, TransitionTable,
-    VariableName, Variables, depends_on_session, expand_body, find_collation, find_relation, find_stored_type,
-    find_table, find_type, find_type_named, is_bare, is_built_in, name_parts, normalize, only_expression, routine_type,
+    Binder, Clause, ColumnInfo, HiddenFields, Output, ProcedureCall, Query, RelationRead, Site, Source,
+    TransitionTable, VariableName, Variables, depends_on_session, expand_body, find_collation, find_relation,
+    find_stored_type, find_table, find_type, find_type_named, is_bare, is_built_in, name_parts, normalize,
+    only_expression, routine_type,
 };
 pub use binder::{index_functions, oid_dependence};

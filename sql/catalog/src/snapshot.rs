@@ -66,6 +66,10 @@ pub struct Catalog {
     contents: OrdSet<(u32, u32)>,
     /// Set in the copy of a historical transaction, whose plans then test policies at the present time too.
     pub rechecks_policies: bool,
+    /// Set in a historical catalog that has the privileges of a later one.
+    pub has_later_privileges: bool,
+    /// In such a catalog: the tables whose statistics may have values that the reader could never read.
+    pub(crate) withheld_statistics: OrdSet<u32>,
     /// Pairs of a table and a sequence that it owns.
     sequence_owners: OrdSet<(u32, u32)>,
     tables: OrdMap<u32, Arc<Table>>,

@@ -88,6 +88,8 @@ shortcuts! {
     StreamingCursors = "streaming-cursors",
     /// A historical read reuses the verdict of the present policies for equal values.
     PolicyVerdicts = "policy-verdicts",
+    /// A read from before a grant compares a table's stored rows first, without holding them in memory.
+    UnchangedPast = "unchanged-past",
     /// The notifications of several transactions move to the queue together.
     NotificationBatches = "notification-batches",
 

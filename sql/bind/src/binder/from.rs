@@ -83,6 +83,7 @@ impl Binder<'_> {
 
     /// Reads a table or a view.
     pub(super) fn read(&mut self, table: &Arc<Table>, is_only: bool, lock: Option<LockMode>) -> Result<(Rel, Item)> {
+        let earlier_reads = self.past_reads.len();
         let (rel, mut item) = match &table.view {
             Some(view) if table.is_plain_view() => self.expand_view(table, view, lock)?,
             _ => {
@@ -98,6 +99,7 @@ impl Binder<'_> {
             }
         };
         self.restrict(table, &item, lock.is_some())?;
+        self.record_past_read(table, is_only, &item, earlier_reads);
         self.hide_later_columns(table, &mut item);
         item.relation = Some(table.id);
         Ok((rel, item))

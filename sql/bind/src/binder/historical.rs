@@ -6,12 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use sql_catalog::{Command, Table, ViewDefinition};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::{Binder, Result};
+use super::scope::Item;
+use super::{Binder, RelationRead, Result};
 use crate::tree::{ColumnId, Effect, Expr, Node, Op, Rel, Traits};
 
 impl Binder<'_> {
@@ -32,6 +34,42 @@ impl Binder<'_> {
         let view = table.view.as_ref().ok_or_else(|| SqlError::internal("the relation is not a view"))?;
         let (rel, item) = self.expand_view(table, view, None)?;
         Ok((rel, item.columns.iter().map(|column| column.expr.clone()).collect()))
+    }
+
+    /// The rows that a relation shows a role, with the columns of these IDs.
+    pub fn rows_for(&mut self, role: u32, table: u32, is_only: bool, columns: &[u32]) -> Result<(Rel, Vec<Expr>)> {
+        let catalog = self.context.catalog;
+        let table = catalog.table(table).ok_or_else(|| SqlError::denied("the relation was dropped"))?;
+        self.rights.roles = catalog.enabled_roles(role, self.context.session.database_id);
+        let (rel, item) = self.read(table, is_only, None)?;
+
+        let mut outputs = Vec::new();
+        for id in columns {
+            let name = table.column_by_id(*id).map(|column| &column.name);
+            let found = item.columns.iter().chain(&item.hidden).find(|output| Some(&output.name) == name);
+            outputs.push(found.ok_or_else(|| SqlError::denied("a column was dropped"))?.expr.clone());
+        }
+        Ok((rel, outputs))
+    }
+
+    /// Adds to [`Binder::past_reads`]. Those from `first_nested` on belong to the relation's query or policies.
+    pub(super) fn record_past_read(&mut self, table: &Arc<Table>, is_only: bool, item: &Item, first_nested: usize) {
+        if !self.context.catalog.has_later_privileges || self.is_unchecked() {
+            return;
+        }
+
+        let read = Arc::new(RelationRead {
+            table: table.clone(),
+            is_only,
+            role: self.rights.roles.id,
+            is_direct: self.rights.checks_names,
+            nested: self.past_reads[first_nested..].to_vec(),
+            is_used: table.columns.iter().map(|_| AtomicBool::new(false)).collect(),
+        });
+        for id in item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column()) {
+            self.columns[id].past_read = Some(read.clone());
+        }
+        self.past_reads.push(read);
     }
 
     /// The error for a current policy that reads a table or column which the catalog of a historical read lacks.

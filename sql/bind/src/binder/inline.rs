@@ -170,6 +170,7 @@ impl Binder<'_> {
         self.subplans = inner.subplans;
         self.scanned.extend(&inner.tables);
         self.tables.append(&mut inner.tables);
+        self.past_reads.append(&mut inner.past_reads);
         self.view_levels = self.view_levels.max(levels + inner.view_levels);
         Some(query.rel.map(outputs))
     }

@@ -120,7 +120,13 @@ impl Binder<'_> {
     /// The columns of an expression are named.
     pub(super) fn use_columns(&self, expr: &Expr) -> Result<()> {
         let mut refusal: Option<&SqlError> = None;
-        expr.for_each_column(|id| refusal = refusal.or(self.columns[id].refusal.as_deref()));
+        expr.for_each_column(|id| {
+            let column = &self.columns[id];
+            refusal = refusal.or(column.refusal.as_deref());
+            if let (Some(read), Some((_, position))) = (&column.past_read, &column.origin) {
+                read.use_column(*position);
+            }
+        });
         refusal.cloned().map_or(Ok(()), Err)
     }
 

@@ -27,12 +27,14 @@ pub struct ColumnInfo {
     pub(super) depth: usize,
     /// The error for naming it, if the statement's user may not read it.
     pub(super) refusal: Option<Arc<sql_error::SqlError>>,
+    /// Where its use is recorded.
+    pub(super) past_read: Option<Arc<super::RelationRead>>,
 }
 
 impl From<Type> for ColumnInfo {
     /// Of a plan that is made without a binder.
     fn from(ty: Type) -> Self {
-        ColumnInfo { ty, origin: None, depth: 0, refusal: None }
+        ColumnInfo { ty, origin: None, depth: 0, refusal: None, past_read: None }
     }
 }
 
@@ -154,7 +156,7 @@ impl Binder<'_> {
     pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
         // Outside the query that has the COLLATE clause, a collation is implicit.
         let ty = Type { has_explicit_collation: false, ..ty.into() };
-        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), refusal: None });
+        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), refusal: None, past_read: None });
         self.columns.len() - 1
     }
 
@@ -183,7 +185,7 @@ impl Binder<'_> {
             return Expr::column(*id, ty);
         }
         calls.push((self.columns.len(), call));
-        self.columns.push(ColumnInfo { ty, origin: None, depth, refusal: None });
+        self.columns.push(ColumnInfo { ty, origin: None, depth, refusal: None, past_read: None });
         self.column(self.columns.len() - 1)
     }
 

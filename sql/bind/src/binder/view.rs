@@ -233,6 +233,7 @@ impl Binder<'_> {
     fn absorb(&mut self, mut inner: Binder<'_>) {
         (self.columns, self.subplans) = (inner.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
+        self.past_reads.append(&mut inner.past_reads);
         self.scanned.append(&mut inner.scanned);
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.uses_advisory_locks |= inner.uses_advisory_locks;

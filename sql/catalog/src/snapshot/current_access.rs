@@ -12,7 +12,7 @@ impl Catalog {
     /// This historical catalog as `reader` may use it now: with the current roles, privileges, policies and view
     /// options, and with the current definitions of the routines that it does not own.
     pub fn for_historical_reader(&self, current: &Catalog, reader: &EnabledRoles) -> Catalog {
-        let mut catalog = Catalog { version: 0, ..self.clone() };
+        let mut catalog = Catalog { version: 0, has_later_privileges: true, ..self.clone() };
 
         for id in self.changed_objects(current) {
             let new = match (self.descriptor(id), current.descriptor(id)) {
@@ -40,8 +40,20 @@ impl Catalog {
                 (None, _) => None,
             };
             catalog.replace(id, new);
+
+            if let Some(old) = self.table(id).filter(|_| !reader.is_superuser)
+                && current.table(id).is_none_or(|now| has_lost_values(old, now))
+            {
+                catalog.withheld_statistics.insert(id);
+            }
         }
         catalog
+    }
+
+    /// Whether the values in a table's statistics may be shown to a role that can read it. Statistics outlast a dropped
+    /// or converted column until the next ANALYZE.
+    pub fn shows_statistics_of(&self, table: u32) -> bool {
+        !self.withheld_statistics.contains(&table)
     }
 
     fn replace(&mut self, id: u32, descriptor: Option<Descriptor>) {
@@ -50,6 +62,11 @@ impl Catalog {
             None => self.remove(id),
         }
     }
+}
+
+fn has_lost_values(old: &TableDescriptor, now: &TableDescriptor) -> bool {
+    old.primary.index_id != now.primary.index_id
+        || old.columns.iter().any(|column| now.column_by_id(column.id).is_none_or(|same| same.ty != column.ty))
 }
 
 fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {

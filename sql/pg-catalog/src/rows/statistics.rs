@@ -1,8 +1,12 @@
 //! Statistics and their objects. Values are shown only to a user who may read them in every row; those of `pg_stats_ext` only to the owner.
 
+use std::sync::Arc;
+
 use sql_catalog::pg_catalog::builtin::{built_in_type_name, operators};
 use sql_catalog::pg_catalog::context::collation_id;
-use sql_catalog::{ColumnDescriptor, ColumnSet, ColumnStatistics, Privileges, StatisticsDescriptor};
+use sql_catalog::{
+    ColumnDescriptor, ColumnSet, ColumnStatistics, Privileges, StatisticsDescriptor, Table, TableStatistics,
+};
 use sql_context::Row;
 use sql_types::{Datum, PgType, to_text};
 
@@ -23,7 +27,7 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
     ];
     let (mut rows, roles) = (Rows::new(table, names), context.roles());
     for table in context.tables().filter(|table| !roles.is_subject_to_policies(table)) {
-        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        let Some(statistics) = shown(table, context) else { continue };
         for column in table.columns.iter().filter(|column| roles.may_on_column(table, column, Privileges::SELECT)) {
             let Some(found) = statistics.column(column).filter(|_| !column.hidden) else { continue };
             rows.push([
@@ -65,7 +69,7 @@ pub(super) fn pg_statistic(table: &SystemTable, context: &Context) -> Vec<Row> {
     let roles = context.roles();
 
     for table in context.tables().filter(|table| !roles.is_subject_to_policies(table)) {
-        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        let Some(statistics) = shown(table, context) else { continue };
         for column in table.columns.iter().filter(|column| roles.may_on_column(table, column, Privileges::SELECT)) {
             let Some(found) = statistics.column(column).filter(|_| !column.hidden) else { continue };
             let kinds = [(1, "=", &found.common_values), (2, "<", &found.histogram)];
@@ -102,6 +106,10 @@ pub(super) fn pg_statistic(table: &SystemTable, context: &Context) -> Vec<Row> {
         }
     }
     rows.finish()
+}
+
+fn shown(table: &Table, context: &Context) -> Option<Arc<TableStatistics>> {
+    context.catalog.statistics.of(table).filter(|_| context.catalog.shows_statistics_of(table.id))
 }
 
 /// The built-in operator that compares two values of a type; 0 if there is none.
@@ -164,7 +172,7 @@ pub(super) fn pg_stats_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
     ];
     let (mut rows, roles) = (Rows::new(table, names), context.roles());
     for table in context.tables().filter(|table| roles.has(table.owner) && !roles.is_subject_to_policies(table)) {
-        let Some(statistics) = context.catalog.statistics.of(table) else { continue };
+        let Some(statistics) = shown(table, context) else { continue };
         for (object, found) in statistics.extended(table) {
             let columns = Vec::from_iter(object.columns.iter().filter_map(|id| table.column_by_id(*id)));
             let numbers =

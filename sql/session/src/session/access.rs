@@ -3,6 +3,7 @@
 //! Each statement compares the node's catalog version with the one that its transaction last saw. A change is sent to
 //! all nodes before it is acknowledged, so this needs no message.
 
+mod gained;
 mod guards;
 mod historical;
 mod present;

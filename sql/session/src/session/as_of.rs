@@ -82,6 +82,11 @@ impl AsOf {
         self.bound.is_some()
     }
 
+    /// Whether the client left the choice of the time to the node.
+    pub fn is_follower_read(&self) -> bool {
+        self.asked.eq_ignore_ascii_case("follower_read_timestamp()")
+    }
+
     /// The snapshot of the next attempt, given the times at which the node's catalog is `known` to have been current.
     ///
     /// # Errors

@@ -401,6 +401,7 @@ impl NestedStatement<'_> {
     }
 
     async fn run_at_snapshot(&self, session: &mut Session) -> Result<StatementResult, SqlError> {
+        session.note_past_reads(&self.planned.past_reads);
         session.use_tables(&self.planned.tables, &self.planned.row_modes).await?;
         let result = self.run(session).await?;
 

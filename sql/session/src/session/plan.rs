@@ -69,6 +69,8 @@ pub(crate) struct Planned {
     pub columns: Option<Arc<[Column]>>,
     /// The tables it uses, by ID.
     pub tables: Vec<u32>,
+    /// See [`Binder::past_reads`].
+    pub past_reads: Vec<Arc<sql_bind::RelationRead>>,
     /// Those whose rows it may lock or change, each with the mode for that.
     pub row_modes: Vec<TableUse>,
     has_locking_clause: bool,
@@ -162,6 +164,7 @@ impl Planned {
                 used_variables: binder.used_variables,
                 params: binder.params.finish()?,
                 columns,
+                past_reads: binder.past_reads,
                 tables: binder.tables.into_iter().collect(),
                 catalog_version,
                 statistics_version,

@@ -37,6 +37,7 @@ impl Session {
         if planned.calls_routines {
             self.require_lease()?;
         }
+        self.note_past_reads(&planned.past_reads);
         let is_query = matches!(planned.plan, Plan::Rows(_) | Plan::Cursor(_)) && planned.row_modes.is_empty();
         self.lock_and_cover(&planned.tables, &planned.row_modes, is_query).await
     }

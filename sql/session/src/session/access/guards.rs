@@ -89,28 +89,24 @@ fn plain_view(table: &Table) -> Option<&ViewDefinition> {
 fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
     let mut relations = view.reads.iter().filter_map(|read| catalog.table(read.table));
 
-    calls_identity(&view.query)
-        || view
-            .routines
-            .iter()
-            .filter_map(|id| catalog.routine(*id))
-            .any(|routine| routine.volatility != RoutineVolatility::Immutable || names_identity(&routine.body))
+    calls_built_in(&view.query, is_identity_function)
+        || view.routines.iter().filter_map(|id| catalog.routine(*id)).any(|routine| {
+            routine.volatility != RoutineVolatility::Immutable || has_word(&routine.body, is_identity_function)
+        })
         || relations.any(|table| {
             table.row_security.is_enabled || plain_view(table).is_some_and(|inner| depends_on_caller(catalog, inner))
         })
 }
 
-fn calls_identity(query: &StoredDefinition) -> bool {
+pub(super) fn calls_built_in(query: &StoredDefinition, is_wanted: fn(&str) -> bool) -> bool {
     match query {
-        StoredDefinition::Resolved(tree) => tree.built_in_calls().any(is_identity_function),
-        StoredDefinition::Legacy(text) => names_identity(text),
+        StoredDefinition::Resolved(tree) => tree.built_in_calls().any(is_wanted),
+        StoredDefinition::Legacy(text) => has_word(text, is_wanted),
     }
 }
 
-fn names_identity(text: &str) -> bool {
-    text.to_lowercase()
-        .split(|character: char| !character.is_alphanumeric() && character != '_')
-        .any(is_identity_function)
+fn has_word(text: &str, is_wanted: fn(&str) -> bool) -> bool {
+    text.to_lowercase().split(|character: char| !character.is_alphanumeric() && character != '_').any(is_wanted)
 }
 
 fn is_identity_function(name: &str) -> bool {

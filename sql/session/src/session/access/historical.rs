@@ -4,16 +4,20 @@
 //! ([`Catalog::for_historical_reader`]). It is refused where an access decision would still rest on the past: on an old
 //! view definition, on a former owner, or on old rows of a table that guards other data and that [`super::recheck`]
 //! cannot replace with its current rows.
+//!
+//! Access that the role has [gained](super::gained) since covers only the rows that it can also read at present.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
+use sql_bind::RelationRead;
 use sql_catalog::{Catalog, EnabledRoles, Table};
 use sql_context::SessionBase;
 use sql_error::{RetryScope, SqlError, code};
 use txn::{KeyValue, ScanRequest, Transaction, TxnOptions};
 
+use super::gained::{AccessChange, GainedRead};
 use super::guards::Guards;
 use super::present::PolicyTester;
 use super::reader_id;
@@ -42,6 +46,10 @@ pub(in crate::session) struct HistoricalAccess {
     pub(super) tester: Option<Box<PolicyTester>>,
     /// The transaction only serves the checks of another one, and shows its rows to nobody.
     pub(super) is_unchecked: bool,
+    /// Such a transaction may go by the privileges of its own time.
+    has_past_privileges: bool,
+    /// The outermost statement's reads that rely on new access, with the settings under which their rows were verified.
+    pub(super) gained: BTreeMap<GainedRead, Option<Arc<SessionBase>>>,
 }
 
 /// What runs a statement.
@@ -70,6 +78,8 @@ impl HistoricalAccess {
             has_outdated_policies: false,
             tester: None,
             is_unchecked: false,
+            has_past_privileges: false,
+            gained: BTreeMap::new(),
         }
     }
 
@@ -77,6 +87,7 @@ impl HistoricalAccess {
     pub fn follow(&mut self, current: Arc<Catalog>, session: &SessionBase, is_outermost: bool) -> Option<Catalog> {
         if is_outermost {
             self.compared.clear();
+            self.gained.clear();
             self.verified_views.clear();
             self.tester = None;
             self.was_denied = false;
@@ -89,10 +100,43 @@ impl HistoricalAccess {
             return None;
         }
 
-        let catalog = self.past.for_historical_reader(&current, &current.enabled_roles(reader, session.database_id));
+        let catalog = match self.has_past_privileges {
+            true => Catalog::clone(&self.past),
+            false => self.past.for_historical_reader(&current, &current.enabled_roles(reader, session.database_id)),
+        };
         self.current = current;
         self.reader = Some(reader);
         Some(catalog)
+    }
+
+    /// Takes effect at the next [`HistoricalAccess::follow`].
+    pub(super) fn use_past_privileges(&mut self) {
+        assert!(self.is_unchecked, "a client's transaction must use the current privileges");
+        self.has_past_privileges = true;
+        self.reader = None;
+    }
+
+    /// Notes the reads that rely on new access, of a statement that was planned with `planned`.
+    pub(super) fn note_reads(&mut self, planned: &Catalog, session: &SessionBase, reads: &[Arc<RelationRead>]) {
+        let change = AccessChange { past: &self.past, planned, current: &self.current, session };
+        for gained in reads.iter().filter_map(|read| change.gained(read)) {
+            self.gained.entry(gained).or_default();
+        }
+    }
+
+    /// Whether a table and its descendants have the same values now. Needs no memory for their rows.
+    pub(super) async fn is_unchanged(
+        &mut self,
+        shared: &Shared,
+        transaction: &Transaction,
+        id: u32,
+    ) -> Result<bool, SqlError> {
+        let has_same_types = self
+            .past
+            .table(id)
+            .zip(self.current.table(id))
+            .is_some_and(|(old, now)| old.descriptor().types == now.descriptor().types);
+        Ok(has_same_types && self.first_changed(shared, transaction, &BTreeSet::from([id])).await?.is_none())
     }
 
     /// Checks a statement that was planned with `catalog` and uses these relations. Returns the views whose guard tables

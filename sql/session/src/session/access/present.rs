@@ -16,6 +16,7 @@ use sql_execute::{KeptRows, Running};
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 
+use super::gained::GainedRead;
 use crate::session::Session;
 
 /// The size at which the remembered verdicts are forgotten.
@@ -81,27 +82,42 @@ impl PolicyTester {
     }
 }
 
-/// Whether a view shows the session `present` every row that it shows the session `past`.
-pub(super) async fn still_has_rows(
+/// The rows to compare.
+#[derive(Clone, Copy)]
+pub(super) enum Compared<'a> {
+    View(&'a Arc<Table>),
+    Read(&'a GainedRead),
+}
+
+/// Whether every row that the session `past` sees is also seen by one of the `witnesses`. Gives up, and answers no, if
+/// it sees more than `rows_max`.
+pub(super) async fn are_rows_witnessed(
     past: &mut Session,
-    present: &mut Session,
-    view: &Arc<Table>,
+    witnesses: [Option<Box<Session>>; 2],
+    rows: Compared<'_>,
+    mut rows_max: usize,
 ) -> Result<bool, SqlError> {
     let mut hold = past.memory.nothing();
-    let mut missing = BTreeMap::<Vec<u8>, i64>::new();
-    let read = for_each_row(past, view, |row| {
-        hold.grow(ENTRY_BYTES + row.len()).map(|()| *missing.entry(row).or_default() += 1)
+    // How often each row occurs, and how often the current witness has seen it.
+    let mut missing = BTreeMap::<Vec<u8>, (u64, u64)>::new();
+    let read = for_each_row(past, rows, |row| {
+        rows_max = rows_max.checked_sub(1).ok_or_else(|| SqlError::denied("too many rows to compare"))?;
+        hold.grow(ENTRY_BYTES + row.len()).map(|()| missing.entry(row).or_default().0 += 1)
     });
     if let Err(error) = read.await {
         return without_values(error).map(|()| false);
     }
 
-    let remove = |row: Vec<u8>| {
-        missing.entry(row).and_modify(|count| *count -= 1);
-        Ok(())
-    };
-    for_each_row(present, view, remove).await?;
-    Ok(missing.values().all(|count| *count <= 0))
+    for witness in witnesses {
+        let Some(mut witness) = witness.filter(|_| !missing.is_empty()) else { continue };
+        let count = |row: Vec<u8>| {
+            missing.entry(row).and_modify(|(_, seen)| *seen += 1);
+            Ok(())
+        };
+        for_each_row(&mut witness, rows, count).await.or_else(without_values)?;
+        missing.retain(|_, (occurrences, seen)| std::mem::take(seen) < *occurrences);
+    }
+    Ok(missing.is_empty())
 }
 
 /// The values of a call in the session `past`, if it returns them all in the session `present` too.
@@ -149,12 +165,15 @@ fn without_values(error: SqlError) -> Result<(), SqlError> {
 
 async fn for_each_row(
     session: &mut Session,
-    view: &Arc<Table>,
+    compared: Compared<'_>,
     mut visit: impl FnMut(Vec<u8>) -> Result<(), SqlError> + Send,
 ) -> Result<(), SqlError> {
     let running = running(session);
     let query = plan(&running, |mut binder| {
-        let (rel, outputs) = binder.whole_view(view)?;
+        let (rel, outputs) = match compared {
+            Compared::View(view) => binder.whole_view(view)?,
+            Compared::Read(read) => binder.rows_for(read.role, read.table, read.is_only, &read.columns)?,
+        };
         Ok(QueryPlan::new(rel, outputs, binder.columns))
     })?;
 

@@ -1,23 +1,29 @@
-//! Serves a historical read whose guard tables have changed, by deciding access at the present time too.
+//! Serves a historical read whose guard tables or privileges have changed, by deciding access at the present time too.
 //!
 //! Invariant: a row under a policy is shown only if the policy holds both with the old and with the current rows of its
 //! guard tables. The first keeps a new member out of the past, and the second keeps a former member out.
 
 use std::sync::Arc;
 
+use shortcuts::Shortcut;
+use sql_bind::RelationRead;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::Catalog;
 use sql_context::SessionBase;
-use sql_error::SqlError;
+use sql_error::{RetryScope, SqlError};
 use sql_execute::KeptRows;
 use sql_types::Datum;
 use txn::Timestamp;
 
+use super::gained::GainedRead;
 use super::guards::Guards;
 use super::historical::{Caller, HistoricalAccess, denied};
-use super::present::{PolicyTester, still_has_rows, values_still_returned};
+use super::present::{Compared, PolicyTester, are_rows_witnessed, values_still_returned};
 use super::reader_id;
 use crate::session::Session;
+
+/// Rather than compare more rows, a follower read moves to the present.
+const FOLLOWER_ROWS_MAX: usize = 1_000;
 
 impl Session {
     /// Makes a historical transaction test policies at the present time too, if a plan that uses these relations may
@@ -77,8 +83,8 @@ impl Session {
             }
 
             let mut past = self.unchecked_reader(settings.clone(), then).await?;
-            let mut present = self.unchecked_reader(settings.clone(), self.shared.database.now()?).await?;
-            if !still_has_rows(&mut past, &mut present, &view).await? {
+            let present = self.unchecked_reader(settings.clone(), self.shared.database.now()?).await?;
+            if !are_rows_witnessed(&mut past, [None, Some(present)], Compared::View(&view), usize::MAX).await? {
                 return Err(denied(
                     &view,
                     "It decides access, and no longer shows some of the rows that it showed then.",
@@ -86,7 +92,73 @@ impl Session {
             }
             self.historical_access()?.verified_views.insert(view.id, settings);
         }
+
+        if !self.historical_access()?.gained.is_empty() {
+            Box::pin(self.check_gained_reads(used)).await?;
+        }
         Ok(())
+    }
+
+    /// Must precede [`Session::check_historical_access`] for each plan.
+    pub(in crate::session) fn note_past_reads(&mut self, reads: &[Arc<RelationRead>]) {
+        if let Some(handle) = &mut self.open.handle
+            && let Some(access) = handle.access.as_mut().filter(|access| !access.is_unchecked)
+        {
+            access.note_reads(&handle.catalog, self.settings.base(), reads);
+        }
+    }
+
+    /// Refuses a read that would show a row which its role could read neither then nor now.
+    ///
+    /// The statement's conditions play no part, since a refusal would then tell whether a hidden row meets them.
+    async fn check_gained_reads(&mut self, used: &[u32]) -> Result<(), SqlError> {
+        let settings = self.settings.base().clone();
+        let may_advance =
+            self.open.statements == 0 && self.open.as_of.as_ref().is_some_and(|as_of| as_of.is_follower_read());
+
+        let gained = self.historical_access()?.gained.clone();
+        for (read, verified) in gained {
+            let is_verified = verified.is_some_and(|known| !read.is_filtered || Arc::ptr_eq(&known, &settings));
+            if is_verified || !used.contains(&read.table) {
+                continue;
+            }
+            if self.shows_nothing_new(&read, may_advance).await? {
+                self.historical_access()?.gained.insert(read, Some(settings.clone()));
+                continue;
+            }
+
+            let catalog = self.catalog();
+            let table = catalog.table(read.table).ok_or_else(|| SqlError::internal("a plan's relation is missing"))?;
+            let error = denied(table, "It had rows or values that you could not read then, and cannot read now.");
+            let Some(as_of) = self.open.as_of.as_mut().filter(|_| may_advance) else { return Err(error) };
+            as_of.timestamp = self.shared.database.now()?;
+            return Err(error.retrying(RetryScope::Transaction));
+        }
+        Ok(())
+    }
+
+    async fn shows_nothing_new(&mut self, read: &GainedRead, may_give_up: bool) -> Result<bool, SqlError> {
+        let shared = self.shared.clone();
+        let transaction = self.open_handle().transaction.clone();
+        let compares_storage = !read.is_filtered && !may_give_up && Shortcut::UnchangedPast.is_taken();
+        if compares_storage && self.historical_access()?.is_unchanged(&shared, &transaction, read.table).await? {
+            return Ok(true);
+        }
+
+        let settings = self.settings.base().clone();
+        let then = transaction.read_timestamp();
+        let mut former = None;
+        if read.had_privileges {
+            let mut reader = self.unchecked_reader(settings.clone(), then).await?;
+            reader.historical_access()?.use_past_privileges();
+            reader.adopt_catalog()?;
+            former = Some(reader);
+        }
+
+        let mut past = self.unchecked_reader(settings.clone(), then).await?;
+        let present = self.unchecked_reader(settings, shared.database.now()?).await?;
+        let rows_max = if may_give_up { FOLLOWER_ROWS_MAX } else { usize::MAX };
+        are_rows_witnessed(&mut past, [former, Some(present)], Compared::Read(read), rows_max).await
     }
 
     /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`]. REQUIRES: the row has passed the policies of the past.
