@@ -20,7 +20,27 @@ async fn backups_are_checked_and_proven() -> Result<()> {
     increments_need_an_intact_chain(&client, &data.path().join("extern")).await?;
     a_rollback_releases_the_lease(&client, &data.path().join("extern")).await?;
     a_trial_proves_whole_databases(&client).await?;
+    a_new_owner_gets_no_deleted_rows(&client).await?;
     schedules_and_jobs_follow_their_owner(&client).await
+}
+
+async fn a_new_owner_gets_no_deleted_rows(client: &Client) -> Result<()> {
+    client.batch_execute("CREATE ROLE buyer IN ROLE pg_write_server_files, pg_read_server_files").await?;
+    client.batch_execute("CREATE TABLE kept AS TABLE t; CREATE TABLE purged AS TABLE t").await?;
+    let before = format!("AS OF SYSTEM TIME '{}'", text(client, "SELECT now()::text").await?);
+    client.batch_execute("DELETE FROM purged; INSERT INTO kept VALUES (8)").await?;
+    client.batch_execute("ALTER TABLE kept OWNER TO buyer; ALTER TABLE purged OWNER TO buyer; SET ROLE buyer").await?;
+
+    client.batch_execute(&format!("BACKUP TABLE kept INTO 'nodelocal://1/buyer' {before}")).await?;
+    assert_eq!(sqlstate(client, &format!("BACKUP TABLE purged INTO 'nodelocal://1/buyer' {before}")).await, "42501");
+    client.batch_execute("BACKUP TABLE purged INTO 'nodelocal://1/buyer' WITH revision_history").await?;
+
+    client.batch_execute("RESET ROLE; DROP TABLE kept, purged").await?;
+    assert_eq!(
+        sqlstate(client, &format!("RESTORE TABLE purged FROM LATEST IN 'nodelocal://1/buyer' {before}")).await,
+        "22023"
+    );
+    Ok(())
 }
 
 async fn increments_need_an_intact_chain(client: &Client, root: &Path) -> Result<()> {
