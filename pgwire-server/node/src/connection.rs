@@ -161,6 +161,7 @@ pub async fn serve(
     let keepalive = tcp.inspect(SocketHandle::admit).map(|tcp| Keepalive::start(tcp, &session, &shared));
     session.set_addresses(client, server);
     session.watch_client(is_disconnected);
+    framed.count_in(&sql::ClientMemory::new(session.memory().pool()));
     framed.give_up_at(session.termination().clone());
     let (mut shutdown, termination) = (shared.shutdown.listen(), session.termination().clone());
     let mut deadline = shared.shutdown.listen();
@@ -185,7 +186,9 @@ pub async fn serve(
         is_ready: false,
         disconnect: Disconnect::Abandoned,
     };
-    if let Err(error) = connection.run().await {
+    let meter = connection.session.cpu_meter();
+    let result = meter.run(std::pin::pin!(connection.run())).await;
+    if let Err(error) = result {
         connection.say_goodbye(error).await;
     }
     connection.portals.clear();
@@ -230,6 +233,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             // However many messages come before the next Sync, what they are answered is not kept until then.
             self.framed.flush_if_full().await?;
+            sql::cpu::pause().await;
         }
         Ok(())
     }

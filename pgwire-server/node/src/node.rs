@@ -121,6 +121,7 @@ impl NodeOptions {
         };
         SqlSettings {
             query_memory_bytes: self.memory.sql,
+            node_memory_bytes: self.memory.total,
             column_cache: ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) },
             connections: self.files.connections,
             reported: vec![

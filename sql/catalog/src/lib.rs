@@ -143,7 +143,7 @@ pub use manager::{CatalogManager, CatalogPeers, CatalogSettings, CutOff, PinId};
 pub use pin::{FrozenCatalog, Pin, table_changed};
 pub use readable::KeyFormatter;
 pub use table_locks::TableLocks;
-pub use writer::{CatalogWriter, Committed};
+pub use writer::{Author, CatalogWriter, Committed};
 pub use zones::{NamedZone, TableZones};
 
 /// `pg_catalog`'s OID.

@@ -221,7 +221,7 @@ pub(crate) async fn wait_for_holders(
 }
 
 /// The stored entries, whatever the state of their transactions.
-pub(crate) async fn all_entries(database: &Database) -> Result<Vec<Entry>, SqlError> {
+pub async fn all_entries(database: &Database) -> Result<Vec<Entry>, SqlError> {
     let reader = database.begin(TxnOptions::default())?;
     let rows = store::read_span(&reader, keys::prepared_span()).await?;
     rows.values().map(|value| store::decode(value)).collect()

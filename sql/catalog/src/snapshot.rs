@@ -15,8 +15,10 @@ mod names;
 mod objects;
 mod partition_parts;
 mod regions;
+mod role_limits;
 mod roles;
 mod routines;
+mod sizes;
 mod user_types;
 
 pub use name_rules::NameRules;
@@ -94,6 +96,7 @@ pub struct Catalog {
     /// By schema and name.
     relations: Names<RelationRef>,
     graph: Graph,
+    sizes: sizes::Sizes,
     /// The descriptors that store a definition as SQL text.
     legacy: OrdSet<u32>,
     /// For each foreign key: the table that it refers to, and the one that has it.
@@ -337,6 +340,7 @@ impl Catalog {
         self.contents.extend(descriptor.schema_id().map(|schema| (schema, descriptor.id())));
 
         if !matches!(descriptor, Descriptor::Table(_)) {
+            self.sizes.insert_descriptor(&descriptor);
             self.graph.insert(descriptor.id(), descriptor.edges());
             self.index_legacy_text(descriptor.id(), descriptor.stored_definitions());
         }
@@ -383,6 +387,7 @@ impl Catalog {
         self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.inheritance.extend(table.parents.iter().map(|parent| (*parent, table.id)));
+        self.sizes.insert(table.id, table.owner, table.schema_id, table.descriptor());
         self.graph.insert(table.id, table_edges(&table));
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());
@@ -415,6 +420,7 @@ impl Catalog {
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
         self.graph.remove(id);
+        self.sizes.remove(id);
         self.legacy.remove(&id);
         self.databases.remove(&id);
         self.roles.remove(&id);

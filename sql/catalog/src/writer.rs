@@ -10,6 +10,7 @@
 //! locks are unreplicated and only make transactions wait. The invariant rests on the check at the commit, so it holds
 //! when they are lost.
 
+mod budget;
 mod claims;
 mod merge;
 
@@ -22,6 +23,7 @@ use txn::{LockStrength, Transaction};
 
 use crate::peer_message::{CatalogUpdate, SyncRequest};
 use crate::{Catalog, CatalogManager, CatalogPart, Descriptor, LockMode, TableLocks, keys, private, store, zones};
+pub use budget::Author;
 use claims::{Claims, Resource};
 
 /// Changes the catalog within a transaction. Nothing is stored before the commit, so a clone serves as a savepoint.
@@ -41,6 +43,7 @@ pub struct CatalogWriter {
     gathered: Option<Claims>,
     /// The guards that it holds against DDL of the previous release.
     guards: BTreeSet<CatalogPart>,
+    budget: budget::Budget,
 }
 
 /// A commit that other nodes may not know of yet.
@@ -64,7 +67,13 @@ impl CatalogWriter {
             claims: Claims::default(),
             gathered: None,
             guards: BTreeSet::new(),
+            budget: budget::Budget::default(),
         }
+    }
+
+    /// Holds the following writes to the limits of an ordinary role, or to none.
+    pub fn set_author(&mut self, author: Option<Author>) {
+        self.budget.author = author;
     }
 
     /// Whether the commit will store nothing.
@@ -119,6 +128,7 @@ impl CatalogWriter {
     async fn change(&mut self, transaction: &Transaction, id: u32, new: Option<Descriptor>) -> Result<(), SqlError> {
         let mut catalog = Catalog::clone(&self.catalog);
         store::replace_objects(&mut catalog, vec![(id, new.clone())]);
+        self.budget.admit(&self.base, &self.catalog, &catalog, id)?;
         if matches!(new, Some(Descriptor::Sequence(_))) {
             catalog.uncommitted_sequences.insert(id);
         }
@@ -333,6 +343,7 @@ impl CatalogWriter {
         let newest = manager.lock_version(transaction).await?;
         locks.check_held(&newest)?;
         self.rebase(&newest)?;
+        self.budget.check_commit(&newest, &self.catalog)?;
 
         let ids = BTreeSet::from_iter(self.changes.keys().chain(&self.touched).copied());
         claims::assert_consistent(&newest, &self.catalog, &ids);

@@ -16,13 +16,16 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, TryStreamExt};
 use sql_error::SqlError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle};
 
+use crate::cpu::MeteredThread;
 use crate::interrupt::Work;
 use crate::memory::{Account, Pool};
+use crate::share::{Share, ThreadPermits};
 use crate::{CancelToken, interrupt};
 
 /// Items that come as they are computed.
@@ -50,10 +53,11 @@ impl Apart {
         Apart { tasks, pool: None }
     }
 
-    /// Counts single calls in this pool when their work has no account, as in the workers of a parallel query.
+    /// Counts single calls in this pool when their work has no account, as in the workers of a parallel query. Threads and
+    /// CPU time are charged to the pool's share.
     #[must_use]
-    pub fn with_pool(self, pool: &Arc<Pool>) -> Self {
-        Apart { pool: (!self.tasks.is_deterministic()).then(|| pool.clone()), ..self }
+    pub fn with_pool(&self, pool: &Arc<Pool>) -> Self {
+        Apart { tasks: self.tasks.clone(), pool: (!self.tasks.is_deterministic()).then(|| pool.clone()) }
     }
 
     /// Work without an account.
@@ -67,8 +71,8 @@ impl Apart {
     }
 
     /// What work on the calling thread answers to. It is counted what it holds, but in simulation, where all have one thread.
-    pub fn work(&self, token: CancelToken, pool: &Arc<Pool>) -> Work {
-        Work { token, account: (!self.tasks.is_deterministic()).then(|| Account::open(pool)), pool: None }
+    pub fn work(&self, token: CancelToken) -> Work {
+        Work { token, account: self.pool.as_ref().map(Account::open), pool: None }
     }
 
     /// The value of some work. Dropping the future has the work stop.
@@ -84,8 +88,13 @@ impl Apart {
         if self.tasks.is_deterministic() {
             return interrupt::scope(Work::of(token), work).await;
         }
+
+        let permits = match self.ordinary_share() {
+            Some(share) => Box::pin(share.take_thread()).await,
+            None => None,
+        };
         let waiting = Waiting(token.clone());
-        let done = self.tasks.compute("work apart", until(self.worker(token), work)).await;
+        let done = self.tasks.compute("work apart", until(self.worker(token), permits, work)).await;
         drop(waiting);
         done.unwrap_or_else(|ended| Err(ended_early(ended)))
     }
@@ -101,11 +110,39 @@ impl Apart {
         if self.tasks.is_deterministic() {
             return Box::pin(futures::stream::once(interrupt::scope(Work::of(token), work)).try_flatten());
         }
+
+        let work: BoxFuture<'static, Result<Items<T>, SqlError>> = Box::pin(work);
+        let Some(share) = self.ordinary_share() else { return self.start_stream(token, None, work) };
+        if let Some(permits) = share.try_take_thread() {
+            return self.start_stream(token, Some(permits), work);
+        }
+
+        let (apart, share) = (self.clone(), share.clone());
+        let started = async move {
+            let permits = share.take_thread().await;
+            apart.start_stream(token, permits, work)
+        };
+        Box::pin(futures::stream::once(started).flatten())
+    }
+
+    /// The share whose threads are limited.
+    fn ordinary_share(&self) -> Option<&Arc<Share>> {
+        self.pool.as_ref()?.share().filter(|share| !share.is_superuser)
+    }
+
+    fn start_stream<T: Send + 'static>(
+        &self,
+        token: CancelToken,
+        permits: Option<ThreadPermits>,
+        work: BoxFuture<'static, Result<Items<T>, SqlError>>,
+    ) -> Items<T> {
         let (sender, items) = mpsc::channel(1);
         let stop = self.worker(token.clone());
         let task = self.tasks.compute("stream apart", async move {
+            // The thread is still in use while the error waits for its reader.
+            let _permits = permits;
             let sending = send_all(work, &sender);
-            if let Err(error) = until(stop, sending).await {
+            if let Err(error) = until(stop, None, sending).await {
                 // Whoever no longer listens knows why.
                 let _ = sender.send(Err(error)).await;
             }
@@ -119,7 +156,12 @@ impl Apart {
 }
 
 /// The work, ended at the next place where it waits or looks at its token.
-async fn until<T>(limits: Work, work: impl Future<Output = Result<T, SqlError>>) -> Result<T, SqlError> {
+async fn until<T>(
+    limits: Work,
+    permits: Option<ThreadPermits>,
+    work: impl Future<Output = Result<T, SqlError>>,
+) -> Result<T, SqlError> {
+    let _thread = MeteredThread::begin(limits.pool.as_ref().and_then(|pool| pool.share()), permits);
     let token = limits.token.clone();
     tokio::select! {
         biased;

@@ -25,8 +25,8 @@ use std::sync::Arc;
 
 use sql_error::{SqlError, checkpoint};
 
-use crate::CancelToken;
 use crate::memory::{Account, Pool};
+use crate::{CancelToken, cpu};
 pub use session_thread::SessionLimits;
 pub(crate) use session_thread::StatementLimits;
 
@@ -110,7 +110,7 @@ pub fn check_at(parts: usize) -> Result<(), SqlError> {
 /// # Errors
 /// As [`check`].
 pub fn room_for(bytes: usize) -> Result<(), SqlError> {
-    CURRENT.with_borrow(|work| match work {
+    CURRENT.with_borrow(|work| match work.as_ref().inspect(|work| cpu::checkpoint(&work.token)) {
         Some(work) if work.token.is_cancelled() => Err(SqlError::cancelled()),
         Some(Work { account: Some(account), .. }) => account.reconcile().and_then(|()| account.room_for(bytes)),
         _ if !checkpoint::is_active() => Ok(()),

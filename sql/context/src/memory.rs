@@ -33,7 +33,7 @@
 //! Invariants:
 //! - `held_is_reserved`: what a query holds on its thread is reserved, but for [`SLACK_BYTES`] and what it allocates between two looks.
 //! - What a client has holds for is reserved, but for [`FREE_BYTES`].
-//! - `some_is_left`: who grows holds at most three times what is left.
+//! - `some_is_left`: who grows holds at most three times what is left, or stays within its role's [reserve](crate::share::reserve_left).
 //!
 //! Source: Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches" (1998).
 //!
@@ -55,14 +55,18 @@ use sql_error::{SqlError, stack};
 pub use hold::{ClientMemory, Hold};
 pub use pool::{Pool, Reservation};
 
+use crate::share::{Charge, Limit};
+
 /// Rows are handed on, and written, in pieces of about so much.
 pub const PIECE_BYTES: usize = 256 << 10;
 /// What a client may hold without having reserved it, so that what is small is never refused.
 const FREE_BYTES: usize = 1 << 20;
 /// What a query may hold without having reserved it: its plan, and batches between operators.
-const SLACK_BYTES: i64 = 4 << 20;
+const SLACK_BYTES: usize = 4 << 20;
 /// A change of less than this is not worth a look.
-const STEP_BYTES: i64 = 1 << 20;
+const STEP_BYTES: i64 = 128 << 10;
+/// A smaller value is allocated without asking for room.
+const LARGE_VALUE_BYTES: usize = 1 << 20;
 
 /// Bytes that the calling thread has allocated and not freed; less than zero where it has freed what others allocated.
 pub type Meter = fn() -> i64;
@@ -95,6 +99,8 @@ struct Rest {
     /// What the thread held before the query, or less.
     before: i64,
     reservation: Reservation,
+    /// The part within [`SLACK_BYTES`], which only the role's limit counts.
+    slack: Charge,
 }
 
 /// Lock order: `rest`, then `operators`.
@@ -106,8 +112,12 @@ impl Account {
 
     /// Counts the calling thread's allocations above an earlier reading of the [`Meter`].
     pub(crate) fn above(pool: &Arc<Pool>, before: i64) -> Arc<Account> {
-        let rest =
-            Mutex::new(Rest { thread: std::thread::current().id(), before, reservation: Reservation::new(pool) });
+        let rest = Mutex::new(Rest {
+            thread: std::thread::current().id(),
+            before,
+            reservation: Reservation::new(pool),
+            slack: Charge::new(pool.share(), Limit::Memory),
+        });
         Arc::new(Account { operators: Mutex::new(Reservation::new(pool)), seen: AtomicI64::new(before), rest })
     }
 
@@ -152,8 +162,9 @@ impl Account {
 
         rest.before = rest.before.min(held);
         let reserved = self.operators.lock().bytes();
-        let unreserved = usize::try_from(held - rest.before - SLACK_BYTES).unwrap_or(0).saturating_sub(reserved);
-        rest.reservation.try_resize(unreserved, reserved)?;
+        let unreserved = usize::try_from(held - rest.before).unwrap_or(0).saturating_sub(reserved);
+        rest.slack.try_resize(unreserved.min(SLACK_BYTES))?;
+        rest.reservation.try_resize(unreserved.saturating_sub(SLACK_BYTES), reserved)?;
         self.seen.store(held, Ordering::Relaxed);
         Ok(())
     }
@@ -163,7 +174,7 @@ impl Account {
     /// # Errors
     /// 53200 when the pool would refuse.
     pub fn room_for(&self, bytes: usize) -> Result<(), SqlError> {
-        if bytes < STEP_BYTES as usize {
+        if bytes < LARGE_VALUE_BYTES {
             return Ok(());
         }
         self.try_reserve(bytes).map(|()| self.release(bytes))

@@ -15,6 +15,7 @@ use tokio::time::{Instant, Sleep};
 
 use crate::CancelToken;
 use crate::interrupt::{self, SessionLimits, StatementLimits};
+use crate::share::Share;
 
 /// The limits in force; `None` for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,8 +71,8 @@ impl Timeouts {
 #[derive(Debug)]
 pub struct Deadline {
     end: Option<Pin<Box<Sleep>>>,
-    /// It is the time of its transaction that is up then.
-    is_of_transaction: bool,
+    /// The error for passing it.
+    error: fn() -> SqlError,
     /// Without these, the deadline takes effect only where the statement waits.
     session: Option<Arc<SessionLimits>>,
 }
@@ -81,7 +82,7 @@ impl Deadline {
     pub fn after(limit: Option<Duration>) -> Self {
         Deadline {
             end: limit.map(|limit| Box::pin(tokio::time::sleep(limit))),
-            is_of_transaction: false,
+            error: statement_timeout,
             session: None,
         }
     }
@@ -90,13 +91,13 @@ impl Deadline {
     pub fn since(begun: Option<Instant>, limit: Option<Duration>) -> Self {
         match (begun, limit) {
             // A limit beyond all time is none.
-            (Some(begun), Some(limit)) => Deadline::at(begun.checked_add(limit), false),
+            (Some(begun), Some(limit)) => Deadline::at(begun.checked_add(limit), statement_timeout),
             (_, limit) => Deadline::after(limit),
         }
     }
 
-    fn at(end: Option<Instant>, is_of_transaction: bool) -> Self {
-        Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), is_of_transaction, session: None }
+    fn at(end: Option<Instant>, error: fn() -> SqlError) -> Self {
+        Deadline { end: end.map(|end| Box::pin(tokio::time::sleep_until(end))), error, session: None }
     }
 
     /// Also interrupts long computations on the session's thread, and applies the session's limits to them.
@@ -108,19 +109,29 @@ impl Deadline {
     /// Another one at the same time.
     #[must_use]
     pub fn again(&self) -> Self {
-        Deadline::at(self.end.as_ref().map(|end| end.deadline()), self.is_of_transaction)
-            .with_limits(self.session.clone())
+        Deadline::at(self.end.as_ref().map(|end| end.deadline()), self.error).with_limits(self.session.clone())
     }
 
     /// The same, or when its transaction has to be over if that is no later.
     #[must_use]
     pub fn within(self, transaction_end: Option<Instant>) -> Self {
+        self.or_earlier(transaction_end, || {
+            SqlError::new(code::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout")
+        })
+    }
+
+    /// The same, or the end of the role's statement time if that is no later. It counts from `begun`, or from now.
+    #[must_use]
+    pub fn within_share(self, share: &Share, begun: Option<Instant>) -> Self {
+        let end = share.statement_time().and_then(|limit| begun.unwrap_or_else(Instant::now).checked_add(limit));
+        self.or_earlier(end, || {
+            SqlError::new(code::QUERY_CANCELED, "canceling statement due to role_limit.statement_time")
+        })
+    }
+
+    fn or_earlier(self, end: Option<Instant>, error: fn() -> SqlError) -> Self {
         let comes_first = |end: &Instant| self.end.as_ref().is_none_or(|own| *end <= own.deadline());
-        if transaction_end.as_ref().is_some_and(comes_first) {
-            Deadline::at(transaction_end, true).with_limits(self.session)
-        } else {
-            self
-        }
+        if end.as_ref().is_some_and(comes_first) { Deadline::at(end, error).with_limits(self.session) } else { self }
     }
 
     /// Returns when the time is up, with the error for that: 57014, or 25P04, which ends the session.
@@ -129,19 +140,12 @@ impl Deadline {
             Some(sleep) => sleep.await,
             None => std::future::pending().await,
         }
-        self.error()()
-    }
-
-    fn error(&self) -> fn() -> SqlError {
-        if self.is_of_transaction {
-            return || SqlError::new(code::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout");
-        }
-        || SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
+        (self.error)()
     }
 
     fn limited<T>(&self, cancel: &CancelToken, work: impl FnOnce() -> T) -> T {
         let Some(session) = self.session.clone() else { return work() };
-        let deadline = self.end.as_ref().map(|end| (end.deadline(), self.error()));
+        let deadline = self.end.as_ref().map(|end| (end.deadline(), self.error));
         StatementLimits { session, cancel: cancel.clone(), deadline }.apply(work)
     }
 
@@ -169,7 +173,7 @@ impl Deadline {
         // Looked at before the work, and waited for after it: most is done at once, and then nobody was asked to wake it.
         let unless_cancelled = std::future::poll_fn(|context| {
             if self.end.as_mut().is_some_and(|end| end.as_mut().poll(context).is_ready()) {
-                return Poll::Ready(Err(self.error()()));
+                return Poll::Ready(Err((self.error)()));
             }
             if cancel.is_cancelled() {
                 return Poll::Ready(Err(SqlError::cancelled()));
@@ -201,4 +205,8 @@ impl Deadline {
             Some((item, rest))
         })
     }
+}
+
+fn statement_timeout() -> SqlError {
+    SqlError::new(code::QUERY_CANCELED, "canceling statement due to statement timeout")
 }

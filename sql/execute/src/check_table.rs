@@ -11,10 +11,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, ScanRequest};

@@ -63,18 +63,17 @@ impl Engine {
             None => rules::after_gathering(physical)?,
         };
 
-        let mut runtime = self.runtime(account);
-        Arc::make_mut(&mut runtime).disk_manager = Arc::new(spill::disk_manager(spill_space).build()?);
+        let runtime = self.runtime(account, spill_space.clone())?;
         let config = state.config().clone();
         let config = config.with_extension(Arc::new(key_filters)).with_extension(Arc::new(spill_space.clone()));
         physical.execute(0, Arc::new(TaskContext::from(state).with_session_config(config).with_runtime(runtime)))
     }
 
-    /// For operators that reserve what they hold in an account.
-    pub fn runtime(&self, account: Arc<Account>) -> Arc<RuntimeEnv> {
-        let space = self.spill_space.clone();
+    /// For operators that reserve what they hold in an account, and spill to this space.
+    pub fn runtime(&self, account: Arc<Account>, space: SpillSpace) -> Result<Arc<RuntimeEnv>> {
+        let disk_manager = Arc::new(spill::disk_manager(&space).build()?);
         let memory_pool = Arc::new(QueryPool { account, space, reserved_bytes: AtomicUsize::new(0) });
-        Arc::new(RuntimeEnv { memory_pool, ..(**self.state.runtime_env()).clone() })
+        Ok(Arc::new(RuntimeEnv { memory_pool, disk_manager, ..(**self.state.runtime_env()).clone() }))
     }
 }
 

@@ -12,9 +12,11 @@
 mod run_file;
 
 use std::io;
+use std::sync::Arc;
 
 use clock::Tasks;
 use shortcuts::Shortcut;
+use sql_context::share::{Charge, Limit, Share};
 use sql_error::{SqlError, code};
 use txn::BulkBatch;
 
@@ -36,6 +38,8 @@ struct State {
     pushed_bytes: usize,
     run: BulkBatch,
     file: RunFile,
+    /// For the file, until it is merged.
+    charge: Option<Charge>,
     merge: Option<Merge>,
     /// The last key of the runs that came in order.
     passed: Vec<u8>,
@@ -46,6 +50,13 @@ impl ExternalSort {
     /// One that gathers `run_bytes` in memory.
     pub fn new(tasks: Tasks, run_bytes: usize) -> Self {
         ExternalSort { tasks, state: State { run_bytes: run_bytes.max(1), ..State::default() } }
+    }
+
+    /// Counts its file against a role's limit.
+    #[must_use]
+    pub fn charged_to(mut self, share: Option<&Arc<Share>>) -> Self {
+        self.state.charge = Some(Charge::new(share, Limit::TempFiles));
+        self
     }
 
     /// Adds an entry. Equal keys are all kept.
@@ -89,6 +100,7 @@ impl State {
         let batch = merge.take(self.run_bytes)?;
         if batch.is_empty() {
             (self.merge, self.is_ended) = (None, false);
+            self.charge.iter_mut().for_each(|charge| charge.resize(0));
             return Ok(None);
         }
         Ok(Some(batch))
@@ -104,7 +116,11 @@ impl State {
             return Some(run);
         }
         run.sort();
-        ((is_alone && self.is_ended) || self.file.append(run.iter()).is_err()).then_some(run)
+        let is_refused = |charge: &mut Charge| charge.try_resize(charge.amount() + run.bytes()).is_err();
+        ((is_alone && self.is_ended)
+            || self.charge.as_mut().is_some_and(is_refused)
+            || self.file.append(run.iter()).is_err())
+        .then_some(run)
     }
 }
 

@@ -21,7 +21,8 @@ pub struct IndexBackfill {
 impl IndexBackfill {
     /// `has_writers` says whether clients maintain the indexes meanwhile. REQUIRES: the transaction is historical.
     pub fn new(running: &Running, has_writers: bool) -> Self {
-        let sort = ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES);
+        let sort =
+            ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES).charged_to(running.memory.pool().share());
         IndexBackfill { snapshot: running.transaction.clone(), sort, has_writers }
     }
 

@@ -9,6 +9,7 @@ use sql_catalog::{Catalog, LockMode, PinId, SequenceDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Pool};
+use sql_context::share::Shares;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_stats::NodeStats;
@@ -40,6 +41,8 @@ pub struct Resources {
     pub apart: Apart,
     /// What statements and sessions may hold together.
     pub memory: Arc<Pool>,
+    /// The limits and the use of each role.
+    pub shares: Arc<Shares>,
     /// The sessions of all nodes.
     pub peers: Arc<Peers>,
     /// Where work runs that outlives its statement.
@@ -66,10 +69,11 @@ impl Resources {
         tasks: clock::Tasks,
         query_tasks: clock::Tasks,
         memory_bytes: usize,
+        node_memory_bytes: usize,
         column_cache: &ColumnCacheSize,
     ) -> Result<Self, SqlError> {
         let memory = Pool::new(memory_bytes);
-        let engine = Engine::new(SpillSpace::new(memory.clone(), memory_bytes))?;
+        let engine = Engine::new(SpillSpace::new(memory.clone()))?;
         let apart = Apart::new(query_tasks).with_pool(&memory);
         let stats = Arc::new(NodeStats::new((database.now()?.wall_ns / 1_000).cast_signed()));
         peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
@@ -78,6 +82,7 @@ impl Resources {
             apart,
             stats,
             memory,
+            shares: Arc::new(Shares::new(node_memory_bytes, memory_bytes)),
             peers,
             reload_requests: Notify::new(),
             engine,
@@ -153,10 +158,15 @@ impl Running {
         self.changed_view().map_or(Cow::Borrowed(self), |view| Cow::Owned(Running { view, ..self.clone() }))
     }
 
-    /// Room for temporary files, within the session's limit.
+    /// Where long work runs, charged to the session's role.
+    pub fn apart(&self) -> Apart {
+        self.resources.apart.with_pool(self.memory.pool())
+    }
+
+    /// Room for temporary files, within the limits of the session and its role.
     pub(crate) fn spill_space(&self) -> SpillSpace {
         let limit_kib = self.view.settings.integer("temp_file_limit");
-        let space = self.resources.engine.spill_space.limited(limit_kib.map(|kib| (kib as u64) << 10));
+        let space = self.resources.engine.spill_space.part(self.memory.pool(), limit_kib.map(|kib| (kib as u64) << 10));
         space.counted(&self.resources.stats, &self.view)
     }
 

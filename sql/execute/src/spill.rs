@@ -16,8 +16,10 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use sql_context::SessionBase;
 use sql_context::memory::Pool;
+use sql_context::share::{Charge, Limit, reserve_left};
 use sql_error::{SqlError, code};
 use sql_stats::{Counter, NodeStats};
 
@@ -36,7 +38,6 @@ const MEMORY_SHARE: usize = 4;
 #[derive(Clone, Debug)]
 pub(crate) struct SpillSpace {
     memory: Arc<Pool>,
-    memory_bytes: usize,
     /// The node's, and the query's if it has one.
     quotas: Vec<Arc<Quota>>,
     /// Where files are counted, and for which database.
@@ -50,14 +51,14 @@ struct Quota {
 }
 
 impl SpillSpace {
-    /// For a node whose statements share a pool of `memory_bytes`.
-    pub fn new(memory: Arc<Pool>, memory_bytes: usize) -> Self {
-        SpillSpace { memory, memory_bytes, quotas: Vec::new(), counted: None }.limited(Some(NODE_BYTES_MAX))
+    /// For a node whose statements share this pool.
+    pub fn new(memory: Arc<Pool>) -> Self {
+        SpillSpace { memory: memory.clone(), quotas: Vec::new(), counted: None }.part(&memory, Some(NODE_BYTES_MAX))
     }
 
-    /// A part of this space with a limit of its own.
-    pub fn limited(&self, limit_bytes: Option<u64>) -> Self {
-        let mut part = self.clone();
+    /// A part of this space for the role of a pool, with a limit of its own.
+    pub fn part(&self, memory: &Arc<Pool>, limit_bytes: Option<u64>) -> Self {
+        let mut part = SpillSpace { memory: memory.clone(), ..self.clone() };
         part.quotas.extend(limit_bytes.map(|limit_bytes| Arc::new(Quota { limit_bytes, used_bytes: 0.into() })));
         part
     }
@@ -68,9 +69,9 @@ impl SpillSpace {
         SpillSpace { counted, ..self }
     }
 
-    /// The memory that no statement has reserved.
+    /// The memory that the role could still reserve.
     pub fn free_bytes(&self) -> usize {
-        self.memory_bytes.saturating_sub(self.memory.reserved_bytes())
+        self.memory.free_bytes()
     }
 
     /// The size at which a data structure should spill now.
@@ -80,28 +81,36 @@ impl SpillSpace {
 
     /// An empty claim on disk space.
     pub fn usage(&self) -> DiskUsage {
-        DiskUsage { quotas: self.quotas.clone(), counted: self.counted.clone(), bytes: 0.into() }
+        DiskUsage { space: self.clone(), charge: Mutex::new(Charge::new(self.memory.share(), Limit::TempFiles)) }
     }
 }
 
 /// Disk space that counts against the quotas until this is dropped.
 pub(crate) struct DiskUsage {
-    quotas: Vec<Arc<Quota>>,
-    counted: Option<(Arc<NodeStats>, u32)>,
-    bytes: AtomicU64,
+    space: SpillSpace,
+    charge: Mutex<Charge>,
 }
 
 impl DiskUsage {
     pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
+        self.charge.lock().amount() as u64
     }
 
     /// Fails with [`io::ErrorKind::FileTooLarge`] if a quota is exceeded.
     pub fn grow(&self, bytes: u64) -> io::Result<()> {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let mut charge = self.charge.lock();
+        let wanted = charge.amount() + bytes as usize;
+        charge.try_resize(wanted).map_err(|refusal| io::Error::new(io::ErrorKind::FileTooLarge, refusal))?;
+
+        let has_reserve = |used_by_node: u64| {
+            self.space.memory.share().is_some_and(|share| {
+                reserve_left(share, NODE_BYTES_MAX as usize, share.used(Limit::TempFiles), used_by_node as usize) > 0
+            })
+        };
         let mut fits = true;
-        for quota in &self.quotas {
-            fits &= quota.used_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= quota.limit_bytes;
+        for (position, quota) in self.space.quotas.iter().enumerate() {
+            let used = quota.used_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+            fits &= used <= quota.limit_bytes || (position == 0 && has_reserve(used));
         }
         if fits { Ok(()) } else { Err(io::ErrorKind::FileTooLarge.into()) }
     }
@@ -109,10 +118,10 @@ impl DiskUsage {
 
 impl Drop for DiskUsage {
     fn drop(&mut self) {
-        for quota in &self.quotas {
+        for quota in &self.space.quotas {
             quota.used_bytes.fetch_sub(self.bytes(), Ordering::Relaxed);
         }
-        if let Some((stats, database_id)) = self.counted.as_ref().filter(|_| self.bytes() > 0) {
+        if let Some((stats, database_id)) = self.space.counted.as_ref().filter(|_| self.bytes() > 0) {
             stats
                 .counters
                 .recorder(0, *database_id)
@@ -153,6 +162,9 @@ impl SpillFile {
 
 /// The client's error for a failed operation on a temporary file.
 pub(crate) fn file_error(error: &io::Error) -> SqlError {
+    if let Some(refusal) = error.get_ref().and_then(|cause| cause.downcast_ref::<SqlError>()) {
+        return refusal.clone();
+    }
     match error.kind() {
         io::ErrorKind::StorageFull => {
             SqlError::new(code::DISK_FULL, format!("could not write to a temporary file: {error}"))

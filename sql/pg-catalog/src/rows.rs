@@ -20,6 +20,7 @@ mod locks;
 mod objects;
 mod operator_class;
 mod relation;
+mod role_limits;
 mod roles;
 mod routine;
 mod sequence;
@@ -36,6 +37,7 @@ pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_ssl};
 pub use counters::ObjectCounts;
 pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
+pub use role_limits::pg_role_limits;
 
 use std::borrow::Cow;
 

@@ -104,6 +104,7 @@ pub fn prepare<'a>(
 
         node.manager.refresh().await?;
         let mut plan = payload.plan(node, &snapshot, node.manager.current()).await?;
+        payload.check_limits(node, &plan, &node.manager.current())?;
         let named_zones = Vec::from_iter(snapshot.zones.iter().filter(|_| is_cluster).map(|(_, zone)| zone));
         placement::check_cluster(
             &*node.cluster,

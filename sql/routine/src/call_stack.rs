@@ -21,6 +21,8 @@ use crate::timing::CallTimers;
 const DEPTH_MAX: usize = 128;
 /// Calls and loop iterations between yields.
 const STEPS_PER_YIELD: u64 = 512;
+/// While roles compete, slow steps yield sooner.
+const STEPS_PER_CLOCK_CHECK: u64 = 16;
 /// Limit on the cached bodies of a session.
 const BODIES_MAX: usize = 256;
 
@@ -112,6 +114,7 @@ impl<P> CallStack<P> {
     pub(crate) fn is_time_to_yield(&mut self) -> bool {
         self.steps += 1;
         self.steps.is_multiple_of(STEPS_PER_YIELD)
+            || (self.steps.is_multiple_of(STEPS_PER_CLOCK_CHECK) && sql_context::cpu::must_yield())
     }
 
     /// Whether the current statement is within a routine.

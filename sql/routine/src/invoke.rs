@@ -187,6 +187,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
     Box::pin(level_async(Box::pin(async move {
         if host.call_stack().is_time_to_yield() {
             tokio::task::yield_now().await;
+            sql_context::cpu::pause().await;
         }
 
         let memory = host.state().memory.clone();

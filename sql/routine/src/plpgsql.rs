@@ -473,6 +473,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             has_run = true;
             if self.host.call_stack().is_time_to_yield() {
                 tokio::task::yield_now().await;
+                sql_context::cpu::pause().await;
                 self.is_stale = true;
             }
 

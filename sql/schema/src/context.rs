@@ -21,6 +21,8 @@ use crate::state::DdlState;
 
 /// Older nodes could not evaluate the definition.
 const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
+/// The system views that nodes of version 5 lack.
+const NEW_VIEWS: [&str; 2] = ["pg_backup_proofs", "pg_role_limits"];
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;
@@ -94,7 +96,7 @@ impl<'a> Ddl<'a> {
             _ => false,
         };
         let is_new_view =
-            |range: &Range| matches!(&range.kind, RangeKind::System { name, .. } if name == "pg_backup_proofs");
+            |range: &Range| matches!(&range.kind, RangeKind::System { name, .. } if NEW_VIEWS.contains(&&**name));
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
         if trees.any(|tree| tree.nodes.iter().any(is_new) || tree.ranges.iter().any(is_new_view)) {

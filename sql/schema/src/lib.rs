@@ -63,6 +63,7 @@ mod reshape;
 mod residency;
 mod retype;
 mod role;
+mod role_limits;
 mod routine;
 mod row_constructors;
 mod row_id;

@@ -274,6 +274,10 @@ pub(crate) async fn configure(
     database: Option<&Ident>,
     change: &SettingChange,
 ) -> Result<CommandTag, SqlError> {
+    if let SettingChange::Set(name, _) | SettingChange::FromCurrent(name) = change {
+        crate::role_limits::check_scope(ddl, &shown_name(&dotted_name(name)), role.is_some(), database.is_some())?;
+    }
+
     let Some(role) = role else {
         let mut database =
             database_to_change(ddl, database.ok_or_else(|| SqlError::internal("nothing is altered"))?).await?;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table, index_span};
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::decode_row;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use sql_catalog::{ForeignKeyDescriptor, IndexDescriptor, Table};
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::exclusion::ExclusionCheck;

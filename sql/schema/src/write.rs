@@ -10,7 +10,7 @@ use sql_types::PgType;
 
 use crate::context::Ddl;
 use crate::definitions::text_search_objects;
-use crate::{array_dimensions, collation, definitions, field_names, grant, ownership, row_type};
+use crate::{array_dimensions, collation, definitions, field_names, grant, ownership, role_limits, row_type};
 
 const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 
@@ -32,6 +32,9 @@ impl Ddl<'_> {
         self.clear_if_gated(&mut descriptor, array_dimensions::STORED, array_dimensions::clear);
         self.clear_if_gated(&mut descriptor, field_names::STORED, field_names::clear);
 
+        if let Descriptor::Role(role) = &mut descriptor {
+            role_limits::check_write(self, role)?;
+        }
         if let Descriptor::Table(table) = &mut descriptor {
             crate::inheritance::check_descriptor(self, table)?;
             prepare_function_indexes(self, table).await?;
@@ -63,7 +66,9 @@ impl Ddl<'_> {
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;
         let transaction = self.host.transaction();
+        let author = role_limits::author(self);
         let state = self.state()?;
+        state.writer.set_author(author);
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;
             table.prune_comments();
@@ -118,6 +123,7 @@ impl Ddl<'_> {
     }
 
     pub(crate) async fn delete_descriptor(&mut self, id: u32) -> Result<(), SqlError> {
+        role_limits::check_unshared(&self.catalog(), id)?;
         let transaction = self.host.transaction();
         self.lock_for_write(id, None).await?;
         self.note_if_temporary(id, self.catalog().descriptor(id).and_then(|old| old.schema_id()));

@@ -60,7 +60,9 @@ pub(crate) use utility::done;
 
 use sql_catalog::{Catalog, DatabaseDescriptor, EnabledRoles};
 use sql_context::activity::{Activity, Phase};
+use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Hold};
+use sql_context::share::Share;
 use sql_error::{SqlError, code};
 use sql_execute::AdvisoryLocks;
 use sql_execute::SessionSequences;
@@ -149,7 +151,10 @@ pub struct Session {
     held_cursors: cursor::Cursors,
     cursor_counters: cursor::CursorCounters,
     procedure: procedure::ProcedureState,
+    /// That of the role that logged in. `memory` and `apart` charge it.
+    share: Arc<Share>,
     memory: ClientMemory,
+    apart: Apart,
     /// `None` in simulation, where all sessions share a thread and computing takes no time.
     limits: Option<Arc<SessionLimits>>,
     /// The settings'.
@@ -197,8 +202,10 @@ impl Session {
     fn new(shared: Arc<Shared>, user: User, database: &DatabaseDescriptor) -> Result<Session, SqlError> {
         let activity = shared.new_activity(user, database.id)?;
         let settings = Settings::new(&database.name, &activity, &shared);
-        let memory = ClientMemory::new(&shared.resources.memory);
-        let limits = (!shared.tasks.is_deterministic()).then(|| SessionLimits::new(&shared.resources.memory));
+        let share = shared.manager.current().share_of(activity.user.id, &shared.resources.shares);
+        let memory = ClientMemory::new(&shared.resources.memory.for_share(share.clone()));
+        let apart = shared.resources.apart.with_pool(memory.pool());
+        let limits = (!shared.tasks.is_deterministic()).then(|| SessionLimits::new(memory.pool()));
         let sequences = SessionSequences::new(&shared.sequences);
         Ok(Session {
             shared,
@@ -214,7 +221,9 @@ impl Session {
             notices_hold: memory.nothing(),
             limits,
             calls: sql_routine::CallStack::default(),
+            share,
             memory,
+            apart,
             sequences,
             deferred: Arc::default(),
             advisory_locks: Arc::default(),
@@ -251,20 +260,23 @@ impl Session {
     /// # Errors
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
+        self.update_share();
         let hold = self.memory.hold(sql.len())?;
         let has_escapes = self.settings.base().settings.changed("standard_conforming_strings").is_some();
         if sql.len() <= LONG_TEXT_BYTES {
-            let _entered = interrupt::enter(&self.shared.resources.apart.worker(options.cancel.clone()));
+            let _entered = interrupt::enter(&self.apart.worker(options.cancel.clone()));
             return parse_held(&sql, has_escapes, hold);
         }
         // The parser goes on when nobody waits for it any more: what it takes is counted until it ends.
-        let parsed = self.shared.resources.apart.run(async move { parse_held(&sql, has_escapes, hold) });
+        let parsed = self.apart.run(async move { parse_held(&sql, has_escapes, hold) });
         self.deadline(options).hold(&options.cancel, Box::pin(parsed)).await
     }
 
     /// When a statement that is executed so has to be over.
     pub fn deadline(&self, options: &ExecuteOptions) -> Deadline {
+        self.update_share();
         Deadline::since(options.begun, self.settings.timeouts().statement)
+            .within_share(&self.share, options.begun)
             .within(self.open.ends_by)
             .with_limits(self.limits.clone())
     }
@@ -492,6 +504,7 @@ impl Session {
             TransactionStatus::InTransaction => Phase::IdleInTransaction,
             TransactionStatus::Failed => Phase::IdleInFailedTransaction,
         };
+        self.settle_pending_definitions();
         self.activity.rests(phase, &self.settings.frequent().application_name);
     }
 

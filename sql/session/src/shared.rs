@@ -57,6 +57,8 @@ pub struct SqlSettings {
     pub ddl_wait_ms: u64,
     /// Bytes that statements and sessions may hold together, beyond what each may anyway.
     pub query_memory_bytes: usize,
+    /// The memory of the whole node, from which the default limits of roles follow.
+    pub node_memory_bytes: usize,
     /// The room for the columns that large scans leave for the next ones.
     pub column_cache: ColumnCacheSize,
     /// Values of a sequence a node takes at a time.
@@ -81,6 +83,7 @@ impl Default for SqlSettings {
             dropped_poll_ms: 5_000,
             ddl_wait_ms: 10_000,
             query_memory_bytes: 256 << 20,
+            node_memory_bytes: 4 << 30,
             column_cache: ColumnCacheSize { memory_bytes: 128 << 20, file: None },
             sequence_cache: 32,
             connections: ConnectionLimits::default(),
@@ -141,9 +144,15 @@ impl Shared {
         let destinations = destinations::start(node_id, settings.external_io, &peers, cluster.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
-        let (memory_bytes, cache) = (settings.query_memory_bytes, &settings.column_cache);
-        let resources =
-            Resources::new(database.clone(), peers.clone(), tasks.clone(), query_tasks, memory_bytes, cache)?;
+        let resources = Resources::new(
+            database.clone(),
+            peers.clone(),
+            tasks.clone(),
+            query_tasks,
+            settings.query_memory_bytes,
+            settings.node_memory_bytes,
+            &settings.column_cache,
+        )?;
         let job_cluster = job_cluster::Adapter::new(&cluster, &database, &manager, &peers, &sessions);
         let backups = Arc::new(sql_backup::Node {
             database: database.clone(),
@@ -171,11 +180,7 @@ impl Shared {
             row_ids,
             scheduler: sql_schedule::Scheduler::start(&backups),
             backups,
-            region: cluster
-                .nodes()
-                .iter()
-                .find(|node| node.node_id == node_id)
-                .and_then(|node| node.region().map(Arc::from)),
+            region: region_of(&*cluster, node_id),
             database,
             cluster,
             manager,
@@ -260,4 +265,8 @@ impl Shared {
             _ => self.cluster.nodes().iter().any(|other| other.node_id == node && other.membership == "decommissioned"),
         }
     }
+}
+
+fn region_of(cluster: &dyn ClusterView, node_id: u64) -> Option<Arc<str>> {
+    cluster.nodes().iter().find(|node| node.node_id == node_id)?.region().map(Arc::from)
 }

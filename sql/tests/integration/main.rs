@@ -33,6 +33,7 @@ mod object_locks;
 mod online_changes;
 mod queries_as_views;
 mod released_programs;
+mod role_limits;
 mod routine_retries;
 mod routine_snapshots;
 mod scans;

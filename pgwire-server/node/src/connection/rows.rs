@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use bytes::BytesMut;
-use clock::TimeSlice;
+use sql::cpu::TimeSlice;
 use sql::types::{self, Datum, PgType, TypeSettings};
 use sql::{CancelToken, Cell, Column, ExecuteOptions, RowStream, Rows, Session, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};

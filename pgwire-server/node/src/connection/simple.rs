@@ -2,8 +2,8 @@
 
 use std::pin::pin;
 
-use clock::TimeSlice;
 use pgwire::messages::response::EmptyQueryResponse;
+use sql::cpu::TimeSlice;
 use sql::{ExecuteOptions, Outcome, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
 

@@ -20,8 +20,8 @@ use tokio::runtime::{Builder, Runtime};
 
 /// How long a runtime may take to end what it runs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
-/// As many queries as run at once; more than that wait for one to end. Those that wait for a lock or sleep have a thread too.
-const MOST_QUERIES: usize = 4_096;
+/// A session in a long computation keeps its thread, and another takes over its tasks. If those ran out, no client would be served.
+const CLIENT_THREADS_MAX: usize = 1 << 20;
 /// What a query's thread may put on its stack: planning goes as deep as a query is nested. Only what is touched takes memory.
 const QUERY_STACK_BYTES: usize = 8 << 20;
 /// How much a query's threads give way: at ten, a tenth of what the others have, where processors are short.
@@ -53,11 +53,14 @@ impl Runtimes {
                 .with_context(|| format!("the {name} runtime did not start"))
         };
         let mut queries = Builder::new_multi_thread();
-        queries.max_blocking_threads(MOST_QUERIES).thread_stack_size(QUERY_STACK_BYTES).on_thread_start(give_way);
+        queries
+            .max_blocking_threads(sql::share::QUERY_THREADS)
+            .thread_stack_size(QUERY_STACK_BYTES)
+            .on_thread_start(give_way);
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(Runtimes {
             raft: start(Builder::new_multi_thread().worker_threads(processors.div_ceil(2)), "raft")?,
-            clients: start(&mut Builder::new_multi_thread(), "sql")?,
+            clients: start(Builder::new_multi_thread().max_blocking_threads(CLIENT_THREADS_MAX), "sql")?,
             queries: start(&mut queries, "query")?,
             http: start(Builder::new_multi_thread().worker_threads(1), "http")?,
         })

@@ -92,6 +92,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         }
     }
 
+    /// Counts its messages in this memory from here on.
+    pub fn count_in(&mut self, memory: &ClientMemory) {
+        self.held = memory.nothing();
+    }
+
     /// Has the strings of all messages converted from here on. Values and the data of COPY are not: only their types tell what is text.
     pub fn set_encoding(&mut self, encoding: Encoding) {
         self.encoding = encoding;

@@ -14,8 +14,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::Instant;
 
 use super::call_memory;
-use crate::CancelToken;
 use crate::memory::{Pool, held_by_thread};
+use crate::{CancelToken, cpu};
 
 /// How often a long computation checks its client, and offers the thread's tasks to another thread.
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
@@ -32,6 +32,11 @@ impl SessionLimits {
     /// Counts memory in this pool.
     pub fn new(pool: &Arc<Pool>) -> Arc<Self> {
         Arc::new(SessionLimits { pool: pool.clone(), is_disconnected: OnceLock::new() })
+    }
+
+    /// Whether the caller is polled as part of a statement, under that statement's limits.
+    pub fn are_applied() -> bool {
+        POLLED.with_borrow(Option::is_some)
     }
 
     /// Sets the function that tells, without blocking, whether the client has disconnected. The first one stays.
@@ -86,8 +91,9 @@ pub(super) fn check(wanted_bytes: usize) -> Result<(), SqlError> {
         let Some(Polled { limits, baseline_bytes, probed_at }) = polled else { return Ok(()) };
         let now = Instant::now();
         if now - *probed_at.get_or_insert(now) >= PROBE_INTERVAL {
-            *probed_at = Some(now);
-            hand_over_tasks();
+            let is_overdue = || limits.deadline.is_some_and(|(end, _)| Instant::now() >= end);
+            hand_over_tasks(|| cpu::pause_blocking(|| limits.cancel.is_cancelled() || is_overdue()));
+            *probed_at = Some(Instant::now());
             if limits.session.is_disconnected.get().is_some_and(|is_disconnected| is_disconnected()) {
                 limits.cancel.cancel();
             }
@@ -107,8 +113,11 @@ pub(super) fn check(wanted_bytes: usize) -> Result<(), SqlError> {
 
 /// Tokio gives the tasks of a blocked worker to another thread, which keeps them while this one finishes its poll.
 #[allow(clippy::disallowed_methods, reason = "the simulator's runtime has a single thread")]
-fn hand_over_tasks() {
+fn hand_over_tasks(meanwhile: impl FnOnce()) {
     if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
-        tokio::task::block_in_place(|| std::thread::sleep(HAND_OVER_TIME));
+        tokio::task::block_in_place(|| {
+            std::thread::sleep(HAND_OVER_TIME);
+            meanwhile();
+        });
     }
 }

@@ -7,13 +7,19 @@ use parking_lot::Mutex;
 use sql_error::SqlError;
 
 use super::{FREE_BYTES, Pool, Reservation};
+use crate::share::{Charge, Limit};
+
+/// What a client may hold without touching its role's counter, which all the role's sessions would contend for.
+const UNCOUNTED_BYTES: usize = 64 << 10;
 
 /// What one client holds, be it its session or its connection. Clones are the same.
 #[derive(Clone)]
 pub struct ClientMemory(Arc<Client>);
 
 struct Client {
+    pool: Arc<Pool>,
     sum: Mutex<Sum>,
+    pending_definitions: Mutex<Charge>,
 }
 
 struct Sum {
@@ -21,6 +27,8 @@ struct Sum {
     bytes: usize,
     /// What of it is beyond [`FREE_BYTES`].
     reservation: Reservation,
+    /// The rest, which only the role's limit counts.
+    unreserved: Charge,
 }
 
 /// Memory that somebody keeps. Given back when it is dropped.
@@ -32,7 +40,23 @@ pub struct Hold {
 impl ClientMemory {
     /// Of a client that holds nothing yet.
     pub fn new(pool: &Arc<Pool>) -> Self {
-        ClientMemory(Arc::new(Client { sum: Mutex::new(Sum { bytes: 0, reservation: Reservation::new(pool) }) }))
+        let unreserved = Charge::new(pool.share(), Limit::Memory);
+        ClientMemory(Arc::new(Client {
+            pool: pool.clone(),
+            sum: Mutex::new(Sum { bytes: 0, reservation: Reservation::new(pool), unreserved }),
+            pending_definitions: Mutex::new(Charge::new(pool.share(), Limit::Definitions)),
+        }))
+    }
+
+    /// The node's pool, as the client's role uses it.
+    pub fn pool(&self) -> &Arc<Pool> {
+        &self.0.pool
+    }
+
+    /// Sets the size of the client's uncommitted and private definitions. Returns that of its role's other clients.
+    pub fn set_pending_definitions(&self, bytes: usize) -> usize {
+        self.0.pending_definitions.lock().resize(bytes);
+        self.pool().share().map_or(0, |share| share.used(Limit::Definitions).saturating_sub(bytes))
     }
 
     /// Holds so much.
@@ -63,7 +87,16 @@ impl Client {
         }
         let mut sum = self.sum.lock();
         let bytes = (sum.bytes - from).saturating_add(to);
-        sum.reservation.try_resize(bytes.saturating_sub(FREE_BYTES), 0)?;
+        if bytes.max(sum.bytes) > UNCOUNTED_BYTES {
+            let before = sum.unreserved.amount();
+            // In steps, so that the small holds of a session with many prepared statements rarely change it.
+            sum.unreserved
+                .try_resize(bytes.min(FREE_BYTES).saturating_sub(UNCOUNTED_BYTES).next_multiple_of(16 << 10))?;
+            if let Err(error) = sum.reservation.try_resize(bytes.saturating_sub(FREE_BYTES), 0) {
+                sum.unreserved.resize(before);
+                return Err(error);
+            }
+        }
         sum.bytes = bytes;
         Ok(())
     }

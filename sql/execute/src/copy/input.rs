@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::dml::RowExprs;
 use sql_bind::tree::Constraints;
 use sql_catalog::Table;
+use sql_context::cpu::TimeSlice;
 use sql_context::interrupt::guarded;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};

@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use futures::{Stream, StreamExt, stream};
+use sql_context::cpu::TimeSlice;
 use sql_context::interrupt::guarded;
 use sql_context::{Column, Deadline, Row, SessionView};
 use sql_error::SqlError;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use clock::TimeSlice;
 use futures::FutureExt;
 use shortcuts::Shortcut;
 use sql_bind::dml::BoundNewRows;
 use sql_catalog::Table;
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;

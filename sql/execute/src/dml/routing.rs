@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use clock::TimeSlice;
 use sql_bind::dml::{BoundNewRows, BoundPartitionKey};
 use sql_catalog::Hierarchy;
 use sql_catalog::partition_map::PartitionMap;
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
 
 use super::batching::is_row_error;

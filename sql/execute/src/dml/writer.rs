@@ -3,10 +3,10 @@
 mod entries;
 
 use bytes::Bytes;
-use clock::TimeSlice;
 use shortcuts::Shortcut;
 use sql_catalog::{Command, Table};
 use sql_context::Row;
+use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_stats::Counter;

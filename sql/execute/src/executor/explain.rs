@@ -98,13 +98,13 @@ pub async fn analyze(plan: &Arc<QueryPlan>, running: &Running) -> Result<Vec<Pla
         return nodes;
     }
 
-    let (resources, levels) = (running.resources.clone(), running.levels);
+    let (threads, levels) = (running.apart(), running.levels);
     let apart = async move {
-        let work = resources.apart.work(interrupt::current(), &resources.memory);
+        let work = threads.work(interrupt::current());
         handoff.arrive(&work);
         interrupt::scope(work, contained_async(levels, analysis)).await
     };
-    running.resources.apart.run(apart).await
+    running.apart().run(apart).await
 }
 
 impl Execution<'_> {

@@ -89,11 +89,11 @@ impl Projection {
         }
         let (projection, owned) = (self.clone(), running.clone());
         let apart = Box::pin(async move {
-            let work = owned.resources.apart.work(interrupt::current(), &owned.resources.memory);
+            let work = owned.apart().work(interrupt::current());
             let applied = projection.apply_in(super::query::apart(&projection.plan, &owned, &work), rows);
             interrupt::scope(work, contained_async(owned.levels, Box::pin(applied))).await
         });
-        running.resources.apart.run(apart).await
+        running.apart().run(apart).await
     }
 
     /// Whether it is not volatile, and all routines that it calls are IMMUTABLE.

@@ -200,9 +200,9 @@ fn continue_apart(producer: Producer, link: Arc<Link>, is_on_demand: bool, runni
     let (sender, receiver) = mpsc::channel(0);
     let output = Output { sender, requests: requests.clone() };
 
-    let (resources, levels) = (running.resources.clone(), running.levels);
-    let items = running.resources.apart.stream(|token| async move {
-        let work = resources.apart.work(token, &resources.memory);
+    let (threads, levels) = (running.apart(), running.levels);
+    let items = running.apart().stream(|token| async move {
+        let work = threads.work(token);
         link.handoff.arrive(&work);
         let producer = interrupt::scope(work, async move {
             output.wait_for_request().await;

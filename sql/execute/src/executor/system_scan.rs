@@ -76,6 +76,7 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
             let proofs = Box::pin(sql_catalog::backup_proofs::list(database)).await?;
             sql_pg_catalog::pg_backup_proofs(table, &context, &proofs, database.now()?.wall_ns)
         }
+        "pg_role_limits" => sql_pg_catalog::pg_role_limits(table, &context, &run.running.resources.shares),
         "pg_stat_ssl" => sql_pg_catalog::pg_stat_ssl(table, &context, peers.sessions(&context.session.activity).await),
         _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
             make(table, &context, super::counters::fetch(run.running, request).await)

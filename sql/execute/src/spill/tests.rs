@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use super::*;
 
 fn space() -> SpillSpace {
-    SpillSpace::new(Pool::new(0), 0)
+    SpillSpace::new(Pool::new(0))
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn a_hash_file_behaves_like_a_map() {
 
 #[test]
 fn files_share_a_quota_until_they_are_dropped() {
-    let space = space().limited(Some(100));
+    let space = space().part(&Pool::new(0), Some(100));
     let write = || SpillFile::create(&space).and_then(|mut file| file.append(&[0; 60]).map(|()| file));
     let first = write().unwrap();
     assert_eq!(write().err().unwrap().code, "53400");

@@ -63,6 +63,7 @@ async fn write_objects(
 ) -> Result<(), SqlError> {
     let Attempt { node, payload, snapshot, .. } = attempt;
     let mut plan = payload.plan_again(node, snapshot, step.catalog().clone()).await?;
+    payload.check_limits(node, &plan, step.catalog())?;
     if plan.staleness.checksum != attempt.plan.staleness.checksum {
         return Err(dependencies_changed());
     }

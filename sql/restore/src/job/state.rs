@@ -69,6 +69,12 @@ impl RestorePayload {
         node.database.tasks().blocking(move || Plan::new(&request.source(&snapshot), &target, &request, first_id)).await
     }
 
+    /// Fails with 53400 if a plan for `target` exceeds `role_limit.definitions`.
+    pub fn check_limits(&self, node: &Node, plan: &Plan, target: &Catalog) -> Result<(), SqlError> {
+        let ids = plan.descriptors.iter().map(|object| object.id());
+        plan.catalog.check_definition_limits(target, ids, self.request.role, 0, &node.resources.shares)
+    }
+
     /// Like [`RestorePayload::plan`], and fails unless the plan still has the job's indexes, with the same meaning.
     pub async fn plan_again(
         &self,

@@ -5,6 +5,8 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use sql_catalog::FrozenCatalog;
 use sql_context::RunAs;
+use sql_context::interrupt::SessionLimits;
+use sql_context::{CancelToken, Deadline};
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
@@ -92,8 +94,11 @@ impl DetachedSession for Detached {
         work: BoxFuture<'a, Result<(), SqlError>>,
     ) -> BoxFuture<'a, Result<(), SqlError>> {
         Box::pin(async move {
+            let mut limits = if SessionLimits::are_applied() { Deadline::after(None) } else { self.session.untimed() };
+            let (meter, cancel) = (self.session.cpu_meter(), CancelToken::new());
+
             let served = Box::pin(sql_routine::serve_alteration(&mut self.session, &self.running, table, work));
-            let result = contained_async(0, served).await;
+            let result = meter.run(Box::pin(limits.hold(&cancel, contained_async(0, served)))).await;
             self.session.take_notices();
             result?;
 

@@ -21,15 +21,19 @@ impl Session {
             let shared = node.upgrade();
             Box::pin(async move {
                 let shared = shared.ok_or("it has stopped")?;
-                set_up_flow(request, &shared.resources, |leaf| running(leaf, &shared)).await
+                set_up_flow(request, &shared.resources, |leaf, role| running(leaf, role, &shared)).await
             })
         });
         shared.resources.peers.serve(Service::FlowSetup, handler);
     }
 }
 
-fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
+fn running(transaction: Arc<Transaction>, role: u32, shared: &Shared) -> Running {
     let catalog = shared.manager.current();
+    let pool = match role {
+        0 => shared.resources.memory.clone(),
+        _ => shared.resources.memory.for_share(catalog.share_of(role, &shared.resources.shares)),
+    };
     Running {
         transaction,
         view: Arc::new(Settings::new("", &Arc::default(), shared).view(0, &catalog)),
@@ -50,7 +54,7 @@ fn running(transaction: Arc<Transaction>, shared: &Shared) -> Running {
         transition: None,
         routines: None,
         resources: shared.resources.clone(),
-        memory: ClientMemory::new(&shared.resources.memory),
+        memory: ClientMemory::new(&pool),
         levels: 0,
     }
 }

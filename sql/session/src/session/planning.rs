@@ -39,9 +39,9 @@ impl Session {
             let is_large = statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX;
             let result = if Shortcut::PlanningThread.is_taken_if(is_large) {
                 let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
-                let (resources, variables) = (self.shared.resources.clone(), variables.clone());
+                let (apart, variables) = (self.apart.clone(), variables.clone());
                 let plan = move || {
-                    let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
+                    let _entered = interrupt::enter(&apart.work(interrupt::current()));
                     let context = FunctionContext { catalog: &catalog, session: &view };
                     Planned::new(
                         &statement,
@@ -53,7 +53,7 @@ impl Session {
                         None,
                     )
                 };
-                self.shared.resources.apart.run(async move { contained(0, plan) }).await
+                self.apart.run(async move { contained(0, plan) }).await
             } else {
                 Planned::new(
                     statement,

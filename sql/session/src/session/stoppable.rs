@@ -20,7 +20,7 @@ pub(super) async fn commit<T, E: Into<SqlError>>(
     let explain = |error: E| CommitChecks::explain(checks.as_deref(), error.into());
     let stopped = async move {
         let cancel = session.activity.state.lock().running.clone().unwrap_or_default();
-        let mut deadline = Deadline::after(session.settings.timeouts().statement);
+        let mut deadline = Deadline::after(session.settings.timeouts().statement).within_share(&session.share, None);
         tokio::select! {
             biased;
             () = cancel.cancelled() => SqlError::cancelled(),

@@ -235,8 +235,11 @@ impl Session {
                 || !self.deferred.is_empty()
                 || !self.advisory_locks.is_empty()
                 || self.may_have_lost_table_locks())
-            && let Err(error) =
-                self.untimed().hold(&self.commit_cancel_token(), contained_async(0, self.before_commit())).await
+            && let Err(error) = self
+                .untimed()
+                .within_share(&self.share, None)
+                .hold(&self.commit_cancel_token(), contained_async(0, self.before_commit()))
+                .await
         {
             Box::pin(self.roll_back()).await;
             return Err(error);

@@ -1,9 +1,11 @@
 //! PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED. For what is stored, see [`sql_catalog::prepared`].
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use kv_types::version::Feature;
 use sql_catalog::prepared::{self, Entry, RecordRef};
+use sql_context::share::Limit;
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::dml::recheck::CommitChecks;
@@ -14,6 +16,9 @@ use super::{ExecuteOptions, Outcome, Session, done, tracking};
 
 /// PostgreSQL's limit for the name of a prepared transaction.
 const GID_BYTES_MAX: usize = 199;
+
+/// How many transactions a role prepares on a node between two counts of those in the cluster.
+const UNCOUNTED_PREPARES_MAX: usize = 100;
 
 const STORED_ROW_COUNTS: Feature = Feature::v6("row counts of a prepared transaction");
 
@@ -80,6 +85,7 @@ async fn prepare(session: &mut Session, gid: &str, options: &ExecuteOptions) -> 
 async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc<Transaction>>), SqlError> {
     let transaction = session.handle().await?.transaction.clone();
     check_preparable(session)?;
+    check_role_limit(session).await?;
     session.open.cursors.clear();
     session.before_commit().await?;
     // Deferred triggers may have done anything.
@@ -116,6 +122,27 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
         );
     }
     Ok((entry, advisory_holder))
+}
+
+/// Enforces `role_limit.prepared_transactions`. The transactions of every role that the session can become count.
+async fn check_role_limit(session: &mut Session) -> Result<(), SqlError> {
+    let (share, shared) = (session.share.clone(), session.shared.clone());
+    if share.is_superuser || share.uncounted_prepares.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+    {
+        return Ok(());
+    }
+
+    let entries = prepared::all_entries(&shared.database).await?;
+    let catalog = shared.manager.current();
+    let roles = catalog.memberships_of(session.activity.user.id, session.activity.database_id);
+    let is_own =
+        |owner: u32| roles.contains(&owner) || catalog.payer_of(owner).is_some_and(|payer| payer.id == share.role);
+    let count = entries.iter().filter(|entry| is_own(entry.owner)).count();
+
+    let left = share.limit(Limit::PreparedTransactions).checked_sub(count + 1);
+    let left = left.ok_or_else(|| share.refusal(Limit::PreparedTransactions))?;
+    share.uncounted_prepares.store((left / 10).min(UNCOUNTED_PREPARES_MAX), Relaxed);
+    Ok(())
 }
 
 /// Refuses a transaction with state that cannot outlive its session.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::{Sample, Table, TableStatistics};
+use sql_context::apart::Apart;
 use sql_error::SqlError;
 use txn::{ScanRequest, Timestamp, Transaction, TxnOptions};
 
@@ -80,7 +81,9 @@ impl Shared {
             tokio::time::sleep(LAG).await;
         }
         for table in due {
-            if let Err(error) = self.analyze(table.clone(), self.database.now()?.minus(LAG), None).await {
+            if let Err(error) =
+                self.analyze(&self.resources.apart, table.clone(), self.database.now()?.minus(LAG), None).await
+            {
                 tracing::info!(%error, table = table.name, "automatic ANALYZE failed");
             } else if let Some(schema) = catalog.schema_by_id(table.schema_id) {
                 let recorder = self.resources.stats.counters.recorder(0, schema.database_id);
@@ -94,24 +97,26 @@ impl Shared {
     /// `target` is the `default_statistics_target` of the session that asks.
     pub(crate) async fn analyze(
         &self,
+        apart: &Apart,
         table: Arc<Table>,
         at: Timestamp,
         target: Option<usize>,
     ) -> Result<(), SqlError> {
         let past = self.database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
-        self.manager.publish_statistics(table.id, self.sample(past, table.clone(), target).await?).await
+        self.manager.publish_statistics(table.id, self.sample(apart, past, table.clone(), target).await?).await
     }
 
     /// Computes a table's statistics from the rows that a transaction sees.
     pub(crate) async fn sample(
         &self,
+        apart: &Apart,
         transaction: Arc<Transaction>,
         table: Arc<Table>,
         target: Option<usize>,
     ) -> Result<TableStatistics, SqlError> {
         let at = transaction.read_timestamp();
         let mut sample = Sample::new(self.random.fork("sample"));
-        let statistics = self.resources.apart.run(async move {
+        let statistics = apart.run(async move {
             let (start, end) = table.index_span(&table.primary);
             let mut rest = Some(ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) });
             while let Some(request) = rest {

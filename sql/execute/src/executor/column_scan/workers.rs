@@ -65,7 +65,7 @@ impl Workers {
                 running: run.running.clone(),
             };
             let pages: Items<ColumnPage> = Box::pin(DeepStream::new(*levels, worker.pages(is_stopped.clone())));
-            resources.apart.stream(|_| std::future::ready(Ok(pages)))
+            run.running.apart().stream(|_| std::future::ready(Ok(pages)))
         };
         let pages = [start].into_iter().chain(&cuts).zip(cuts.iter().chain([end])).map(launch).collect();
         Some(Workers { pages, is_stopped, permits })

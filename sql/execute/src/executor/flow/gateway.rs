@@ -62,7 +62,8 @@ pub(in crate::executor) async fn execute(
     root: Running,
 ) -> Result<Outcome, Failure> {
     let id = root.resources.peers.new_flow_id(root.transaction.id());
-    let setup = Setup { spec: peer_message::encode(&(id, &spec)), transaction: transaction.clone(), task: None };
+    let role = root.memory.pool().share().map_or(0, |share| share.role);
+    let setup = Setup { spec: peer_message::encode(&(id, &spec)), transaction: transaction.clone(), task: None, role };
     let leaf = root.resources.database.begin_leaf(transaction);
     leaf.set_region_trace(root.transaction.region_trace());
     let running = Running { transaction: leaf, ..root };

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use sql_catalog::peer_message;
 use sql_context::CancelToken;
-use sql_context::interrupt;
 use sql_context::memory::Account;
+use sql_context::{cpu, interrupt};
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
@@ -33,18 +33,18 @@ pub(super) const EXPIRY: Duration = Duration::from_secs(5);
 /// Of each of a flow's threads.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Answers a gateway's request to take part in its query. `running` gives what the flow runs in, for its transaction.
+/// Answers a gateway's request to take part in its query. `running` gives what the flow runs in, for its transaction and role.
 ///
 /// # Errors
 /// Why the node does not, in words for people.
 pub async fn set_up_flow(
     request: Bytes,
     resources: &Resources,
-    running: impl FnOnce(Arc<Transaction>) -> Running,
+    running: impl FnOnce(Arc<Transaction>, u32) -> Running,
 ) -> Result<Bytes, String> {
-    let Setup { spec, transaction, task } = Setup::decode(request).map_err(|error| error.to_string())?;
+    let Setup { spec, transaction, task, role } = Setup::decode(request).map_err(|error| error.to_string())?;
     let (id, spec) = peer_message::decode(&spec)?;
-    let host = Host::start(id, spec, running(resources.database.begin_leaf(transaction))).await;
+    let host = Host::start(id, spec, running(resources.database.begin_leaf(transaction), role)).await;
     let host = host.map_err(|error| error.to_string())?;
     let server = host.server.clone();
     resources.apart.tasks().spawn("keep a flow", async move {
@@ -94,8 +94,17 @@ impl Host {
         let plan = |scan: &ScanSpec| Ok((scan.pipeline.plan_in(&running.catalog)?, Mutex::default()));
         let (scans, functions) = (spec.scans.iter().map(plan).collect::<Result<_>>()?, spec.functions(&running)?);
         let ended = CancelToken::new();
-        let work = resources.apart.worker(ended.clone());
-        let pool = resources.apart.tasks().pool(spec.partitions, STACK_BYTES, move || interrupt::adopt(&work)).await;
+        let memory = running.memory.pool().clone();
+        let runtime =
+            resources.engine.runtime(Account::open(&memory), resources.engine.spill_space.part(&memory, None));
+        let runtime = runtime.map_err(from_datafusion)?;
+
+        let work = running.apart().worker(ended.clone());
+        let adopt = move || {
+            interrupt::adopt(&work);
+            memory.share().into_iter().for_each(cpu::meter_thread);
+        };
+        let pool = resources.apart.tasks().pool(spec.partitions, STACK_BYTES, adopt).await;
         let pool = pool.map_err(SqlError::internal)?;
         let flow = Arc::new(Flow {
             id,
@@ -103,7 +112,7 @@ impl Host {
             running,
             scans,
             functions,
-            runtime: resources.engine.runtime(Account::open(&resources.memory)),
+            runtime,
             bytes_received: 0.into(),
             ended,
             failure: OnceLock::new(),

@@ -77,7 +77,7 @@ impl ExecutionPlan for ScanExec {
         // It has a thread from its first batch on, and not one of the flow's, for it waits for disks and for other nodes.
         let launch = move |spans| {
             let batches: Items<RecordBatch> = Box::pin(DeepStream::new(LEVELS, read(flow.clone(), place, spans)));
-            flow.running.resources.apart.stream(|_| future::ready(Ok(batches)))
+            flow.running.apart().stream(|_| future::ready(Ok(batches)))
         };
         let batches = stream::iter((!spans.is_empty()).then_some(spans)).flat_map(launch).map_err(to_datafusion);
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))

@@ -43,6 +43,9 @@ pub(super) struct Setup {
     /// The task of a single-stage plan. The answer is then its first [`Piece`], and otherwise the flow's number.
     #[prost(message, optional, tag = "3")]
     pub task: Option<SetPlan>,
+    /// The role whose share the flow uses. Nodes of version 5 ignore it, and send 0.
+    #[prost(uint32, tag = "4")]
+    pub role: u32,
 }
 
 /// A part of a task's output, which is a stream of Arrow IPC.

@@ -99,7 +99,8 @@ async fn attempt<'p>(
     let mut failure = Failure::new("the transaction's snapshot or buffered writes have changed");
     let work = async |transaction| {
         let flows = flow::execute(spec, plan, transaction, running.clone());
-        let flows = running.resources.apart.run(async move { Ok(flows.await) });
+        let apart = running.apart();
+        let flows = apart.run(async move { Ok(flows.await) });
         let outcome = leaves.feed(flows, account.as_deref(), run).await.flatten();
         let outcome = outcome.map_err(|error| own_error = Some(error)).ok()?;
         let mut outcome = outcome.map_err(|why| failure = why).ok()?;

@@ -36,15 +36,17 @@ impl<'p> RunningPlan<'p> {
         };
 
         let resources = &run.running.resources;
-        let threads =
-            (!workers.is_empty()).then(|| Threads { apart: resources.apart.clone(), levels: run.running.levels });
+        let threads = (!workers.is_empty()).then(|| Threads { apart: run.running.apart(), levels: run.running.levels });
         if let Some(statistics) = run.statistics.as_mut().filter(|_| threads.is_some()) {
             statistics.entry(identity(rel)).or_default().workers =
                 workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
         }
 
-        let account =
-            run.account.clone().filter(|_| threads.is_none()).unwrap_or_else(|| Account::open(&resources.memory));
+        let account = run
+            .account
+            .clone()
+            .filter(|_| threads.is_none())
+            .unwrap_or_else(|| Account::open(run.running.memory.pool()));
         let batches = resources.engine.start(&logical, key_filters, account, threads, run.spill_space());
         let batches = Box::pin(batches.await.map_err(from_datafusion)?.map_err(from_datafusion));
         Ok(RunningPlan { batches, leaves, workers })

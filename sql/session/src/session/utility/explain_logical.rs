@@ -23,10 +23,10 @@ impl Session {
         let variables = self.calls.variables_of(&statement);
         let settings_version = self.settings.version();
         let hold = self.memory.nothing();
-        let resources = self.shared.resources.clone();
+        let apart = self.apart.clone();
 
         let explain = async move {
-            let _entered = interrupt::enter(&resources.apart.work(interrupt::current(), &resources.memory));
+            let _entered = interrupt::enter(&apart.work(interrupt::current()));
             let context = FunctionContext { catalog: &catalog, session: &view };
             let plan = || {
                 Planned::new(&statement, (&given, variables.as_deref()), context, settings_version, hold, None, None)
@@ -34,6 +34,6 @@ impl Session {
             let (planned, lines) = sql_plan::explain_logical(plan);
             planned.map(|_| if lines.is_empty() { vec![BYPASSED.to_owned()] } else { lines })
         };
-        self.shared.resources.apart.run(explain).await
+        self.apart.run(explain).await
     }
 }

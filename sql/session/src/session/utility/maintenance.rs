@@ -45,9 +45,10 @@ impl Session {
                 self.warning(SqlError::new("01000", message));
             } else if catalog.is_private(table.id) {
                 let transaction = self.handle().await?.transaction.clone();
-                catalog
-                    .statistics
-                    .install_private(table.id, self.shared.sample(transaction, table.clone(), target).await?);
+                catalog.statistics.install_private(
+                    table.id,
+                    self.shared.sample(&self.apart, transaction, table.clone(), target).await?,
+                );
                 self.activity.statistics.lock().changes.remove(table.id);
             } else if committed.table(table.id).is_none_or(|known| known.primary.index_id != table.primary.index_id) {
                 self.notice(format!("skipping \"{name}\" --- only committed rows are analyzed"));
@@ -56,7 +57,7 @@ impl Session {
                 if self.open.statements == 0 {
                     catalog.statistics.reset_modified(table.id);
                 }
-                self.shared.analyze(table.clone(), self.shared.database.now()?, target).await?;
+                self.shared.analyze(&self.apart, table.clone(), self.shared.database.now()?, target).await?;
                 has_published = true;
                 if let Some(recorder) = sql_execute::counting::recorder(&self.shared.resources.stats, &view) {
                     recorder.add_to_relation((table.id, None), &runs);

@@ -9,7 +9,7 @@ fn flow_rpcs() {
     let mut golden = golden::open!("flow_rpcs");
 
     golden::fields! { golden:
-        Setup { spec: blob(), transaction: input(), task: Some(SetPlan::default()) }
+        Setup { spec: blob(), transaction: input(), task: Some(SetPlan::default()), role: U32 }
         Call { request: Some(Request::SetPlan(SetPlan::default())) }
         SetPlan { stage: U64, plan: blob() }
         Pull { stage: U64, partition: U64, sequence: U64 }

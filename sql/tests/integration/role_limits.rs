@@ -1,0 +1,184 @@
+//! A role can neither raise its limits nor get around them, and what it takes leaves room for others.
+
+use sql::types::Datum;
+use sql::{Session, SessionParams, SqlNode, SqlSettings};
+
+use crate::support::{self, in_runtime, run, session};
+
+const ROLES: &str = "CREATE USER app CREATEROLE CREATEDB; CREATE USER other; CREATE ROLE team ROLE app;
+    GRANT ALL ON SCHEMA public TO PUBLIC";
+
+/// Runs a test with two nodes, a superuser's session, and one of `app` that is older than its limit.
+fn with_limit(limit: &str, test: impl AsyncFnOnce(Vec<SqlNode>, Session, Session)) {
+    in_runtime(async {
+        let settings = SqlSettings { query_memory_bytes: 16 << 20, ..SqlSettings::default() };
+        let nodes = support::nodes(2, 75, settings).await;
+        let mut admin = session(&nodes[0]).await;
+        passes(&mut admin, ROLES).await;
+
+        let app = log_in(&nodes[0], "app").await;
+        passes(&mut admin, &format!("ALTER ROLE app SET role_limit.{limit}")).await;
+        test(nodes, admin, app).await;
+    });
+}
+
+async fn log_in(node: &SqlNode, user: &str) -> Session {
+    let params = SessionParams { user: user.into(), database: "postgres".into(), ..SessionParams::default() };
+    node.open_session(params).await.expect(user)
+}
+
+async fn passes(session: &mut Session, sql: &str) {
+    Box::pin(run(session, sql)).await.unwrap_or_else(|error| panic!("{sql:.200}: {error:?}"));
+}
+
+async fn fails(session: &mut Session, sql: &str, expected: &str) {
+    let Err(error) = Box::pin(run(session, sql)).await else { panic!("{sql:.200} has succeeded") };
+    let text = format!("{} {} {:?}", error.code, error.message, error.detail);
+    assert!(text.contains(expected), "{sql:.200}: {text}");
+}
+
+async fn assert_app(session: &mut Session, condition: &str) {
+    let query = format!("SELECT {condition} FROM pg_role_limits WHERE rolname = 'app'");
+    assert_eq!(run(session, &query).await.expect(condition), [[Datum::Bool(true)]], "{condition}");
+}
+
+#[test]
+fn only_superusers_change_limits() {
+    with_limit("weight = 7", async |_nodes, mut admin, mut app| {
+        fails(&mut app, "SET role_limit.weight = 9", "42501").await;
+        passes(&mut admin, "GRANT SET ON PARAMETER role_limit.weight TO app").await;
+        passes(&mut app, "SET role_limit.weight = 9; CREATE USER child").await;
+        for sql in [
+            "ALTER ROLE app SET role_limit.weight = 9",
+            "ALTER ROLE app RESET role_limit.weight",
+            "ALTER ROLE app RESET ALL",
+            "ALTER ROLE app CONNECTION LIMIT 1000",
+            "ALTER ROLE child RESET role_limit.shared_with",
+            "ALTER ROLE team LOGIN",
+        ] {
+            fails(&mut app, sql, "42501").await;
+        }
+
+        fails(&mut admin, "ALTER ROLE app RENAME TO free", "2BP01").await;
+        fails(&mut admin, "ALTER ROLE other SET role_limit.shared_with = child", "22023").await;
+        fails(&mut admin, "ALTER DATABASE postgres SET role_limit.weight = 9", "0A000").await;
+        passes(&mut admin, "ALTER ROLE ALL SET role_limit.weight = 8; ALTER ROLE ALL SET role_limit.temp_files = 1")
+            .await;
+        assert_app(&mut app, "weight = 7 AND temp_files_limit = 1024 AND statement_time_limit_ms IS NULL").await;
+    });
+}
+
+#[test]
+fn idle_sessions_and_created_roles_count_together() {
+    const KEEP: &str = "SET ROLE team; SELECT set_config('app.x', repeat('x', 700000), false) IS NULL";
+    with_limit("memory = '1MB'", async |nodes, mut admin, mut app| {
+        passes(&mut app, "CREATE USER child IN ROLE team").await;
+        passes(&mut app, KEEP).await;
+        assert_app(&mut admin, "memory_bytes > 600000").await;
+
+        let mut child = log_in(&nodes[0], "child").await;
+        fails(&mut child, KEEP, "role_limit.memory (1024 kB)").await;
+        app.close().await;
+        passes(&mut child, KEEP).await;
+    });
+}
+
+#[test]
+fn a_full_pool_leaves_a_reserve_for_each_other_role() {
+    with_limit("memory = -1", async |nodes, admin, _app| {
+        let mut holds = Vec::new();
+        for _ in 0..10 {
+            let hog = log_in(&nodes[0], "app").await;
+            holds.extend(std::iter::from_fn(|| hog.memory().hold(64 << 10).ok()));
+        }
+        assert_eq!(nodes[0].held_bytes() >> 20, 15, "a role can use the whole pool");
+
+        for session in [log_in(&nodes[0], "other").await, admin] {
+            holds.push(session.memory().hold(4 << 20).expect("a quarter of the pool"));
+            assert!(session.memory().hold(2 << 20).is_err());
+        }
+    });
+}
+
+#[test]
+fn temporary_files_are_limited() {
+    const SORT: &str = "SELECT g FROM generate_series(1, 6000) g ORDER BY repeat('x', 4000) || g OFFSET 5999";
+    with_limit("temp_files = '100kB'", async |_nodes, mut admin, mut app| {
+        fails(&mut app, SORT, "role_limit.temp_files (100 kB)").await;
+        assert_app(&mut admin, "temp_files_bytes = 0").await;
+    });
+}
+
+#[test]
+fn every_kind_of_definition_counts() {
+    with_limit("definitions = '32kB'", async |_nodes, mut admin, mut app| {
+        passes(&mut admin, "ALTER ROLE team SET role_limit.definitions = 0").await;
+        passes(&mut app, "CREATE TABLE t (k int); CREATE ROLE child").await;
+        let labels = Vec::from_iter((0..600).map(|number| format!("'{number:060}'"))).join(",");
+        for sql in [
+            "COMMENT ON TABLE t IS '…'",
+            "COMMENT ON ROLE child IS '…'",
+            "ALTER TABLE t ADD s text DEFAULT '…'",
+            "CREATE VIEW v AS SELECT '…' AS s",
+            "CREATE TEMP VIEW v AS SELECT '…' AS s",
+            "CREATE FUNCTION f() RETURNS text LANGUAGE sql AS $$ SELECT '…' $$",
+            "ALTER ROLE app SET app.x = '…'",
+            "ALTER TABLE t OWNER TO team",
+            "DO $$ BEGIN FOR i IN 1..20 LOOP EXECUTE 'CREATE SEQUENCE s' || i; END LOOP; END $$",
+            format!("CREATE TYPE e AS ENUM ({labels})").as_str(),
+        ] {
+            fails(&mut app, &sql.replace('…', &"x".repeat(40_000)), "role_limit.definitions").await;
+        }
+
+        passes(&mut admin, "ALTER ROLE app SET role_limit.definitions = 0").await;
+        passes(&mut app, "TRUNCATE t; DROP TABLE t; DROP ROLE child").await;
+        assert_app(&mut app, "definitions_bytes = 2048").await;
+    });
+}
+
+#[test]
+fn definitions_of_other_sessions_count() {
+    with_limit("definitions = '32kB'", async |nodes, _admin, mut app| {
+        let create =
+            |name: &str| format!("CREATE TABLE {name} (); COMMENT ON TABLE {name} IS '{}'", "x".repeat(16_000));
+        let (mut near, mut far) = (log_in(&nodes[0], "app").await, log_in(&nodes[1], "app").await);
+        passes(&mut near, &create("pg_temp.a")).await;
+        fails(&mut app, &create("b"), "role_limit.definitions").await;
+        passes(&mut near, "DROP TABLE a").await;
+
+        passes(&mut app, &format!("BEGIN; {}", create("b"))).await;
+        fails(&mut near, &create("c"), "role_limit.definitions").await;
+        passes(&mut far, &create("d")).await;
+        fails(&mut app, "COMMIT", "role_limit.definitions").await;
+    });
+}
+
+#[test]
+fn statement_time_has_no_way_out() {
+    const SCHEMA: &str = "CREATE TABLE t (k int); GRANT ALL ON t TO app;
+        CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET statement_timeout = 0
+            SET role_limit.statement_time = 0 AS 'BEGIN LOOP END LOOP; END';
+        CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION slow()";
+    with_limit("statement_time = 100", async |_nodes, mut admin, mut app| {
+        passes(&mut admin, SCHEMA).await;
+        for sql in [
+            "SET ROLE team; SET statement_timeout = '1h'; SELECT pg_sleep(600)",
+            "DO $$ BEGIN LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP; END $$",
+            "DO $$ BEGIN LOOP COMMIT; END LOOP; END $$",
+            "INSERT INTO t VALUES (1)",
+        ] {
+            fails(&mut app, sql, "57014 canceling statement due to role_limit.statement_time").await;
+        }
+    });
+}
+
+#[test]
+fn prepared_transactions_are_counted_in_the_cluster() {
+    with_limit("prepared_transactions = 1", async |nodes, mut admin, mut app| {
+        let mut far = log_in(&nodes[1], "app").await;
+        passes(&mut app, "BEGIN; SET LOCAL ROLE team; PREPARE TRANSACTION 'a'").await;
+        fails(&mut far, "BEGIN; PREPARE TRANSACTION 'b'", "role_limit.prepared_transactions (1)").await;
+        passes(&mut admin, "ROLLBACK PREPARED 'a'").await;
+        passes(&mut far, "BEGIN; PREPARE TRANSACTION 'b'").await;
+    });
+}
