@@ -25,6 +25,7 @@ use sql::SqlError;
 use tokio::time::Instant;
 
 use crate::metrics::Metrics;
+pub(crate) use slots::Claimant;
 use slots::Slots;
 
 /// Slots per CPU under moderate congestion: enough to fill group commits, and to keep the CPU busy while transactions replicate.
@@ -51,6 +52,7 @@ pub struct Admission {
 /// A transaction's place in the queue, and then its slot. Dropping it gives up either.
 pub(crate) struct Ticket {
     admission: Arc<Admission>,
+    role: u32,
     number: u64,
 }
 
@@ -77,16 +79,20 @@ impl Admission {
     ///
     /// # Errors
     /// 53000 after `max_wait`.
-    pub(crate) async fn admit(self: Arc<Self>, max_wait: Option<Duration>) -> Result<Ticket, SqlError> {
+    pub(crate) async fn admit(
+        self: Arc<Self>,
+        claimant: Claimant,
+        max_wait: Option<Duration>,
+    ) -> Result<Ticket, SqlError> {
         let arrived = Instant::now();
         let (number, turn) = {
             let mut slots = self.slots.lock();
             if !self.is_engaged.swap(true, Ordering::Relaxed) {
                 self.tasks.spawn("admission control", self.clone().control());
             }
-            slots.arrive(arrived, max_wait)
+            slots.arrive(claimant, arrived, max_wait)
         };
-        let ticket = Ticket { admission: self.clone(), number };
+        let ticket = Ticket { admission: self.clone(), role: claimant.role, number };
 
         if let Some(turn) = turn {
             let is_admitted = turn.await.is_ok();
@@ -136,7 +142,7 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.admission.slots.lock().leave(self.number, Instant::now());
+        self.admission.slots.lock().leave(self.role, self.number, Instant::now());
     }
 }
 

@@ -3,10 +3,13 @@
 //! A slot only counts a transaction; losing it does not stop the transaction. A holder that starts no statement for longer
 //! than the scheduler delay explains is waiting for something other than the CPU: a lock, a commit, an unavailable range,
 //! `pg_sleep` or its client. Its slot then goes to the next waiter.
+//!
+//! Each role has its own queue. The queues take turns in proportion to their weights, by stride scheduling.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use sql::share::{Limit, Share};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -31,6 +34,23 @@ const STEP: f64 = 1.02;
 /// The same under severe congestion, when ticks are late too.
 const SEVERE_STEP: f64 = 1.08;
 
+/// Slots that superusers get at once while other roles fill the node.
+const RESERVED_SLOTS: usize = 3;
+
+/// The role that a transaction is charged to.
+#[derive(Clone, Copy)]
+pub(crate) struct Claimant {
+    pub role: u32,
+    weight: usize,
+    is_superuser: bool,
+}
+
+impl Claimant {
+    pub fn of(share: &Share) -> Self {
+        Claimant { role: share.role, weight: share.limit(Limit::Weight), is_superuser: share.is_superuser }
+    }
+}
+
 /// See the module. Nobody waits while a slot is free.
 pub(super) struct Slots {
     limit: f64,
@@ -38,16 +58,27 @@ pub(super) struct Slots {
     usual_limit: f64,
     last_number: u64,
     holders: BTreeMap<u64, Holder>,
+    /// By role. None is empty.
+    queues: BTreeMap<u32, Queue>,
+    /// The pass of the queue that was served last.
+    pass: f64,
+}
+
+struct Queue {
+    /// The queue with the lowest is served next. Each admission adds the inverse of the role's weight.
+    pass: f64,
     /// By number, which is arrival order. A connection has at most one, so `max_connections` bounds them.
     waiters: BTreeMap<u64, Waiter>,
 }
 
 struct Holder {
+    is_superuser: bool,
     admitted: Instant,
     renewed: Instant,
 }
 
 struct Waiter {
+    claimant: Claimant,
     arrived: Instant,
     max_wait: Option<Duration>,
     /// Dropped unsent to refuse the transaction.
@@ -57,24 +88,38 @@ struct Waiter {
 impl Slots {
     pub fn new(usual_limit: usize) -> Self {
         let usual_limit = usual_limit as f64;
-        Slots { limit: usual_limit, usual_limit, last_number: 0, holders: BTreeMap::new(), waiters: BTreeMap::new() }
+        Slots {
+            limit: usual_limit,
+            usual_limit,
+            last_number: 0,
+            holders: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            pass: 0.0,
+        }
     }
 
     pub fn waiting(&self) -> usize {
-        self.waiters.len()
+        self.queues.values().map(|queue| queue.waiters.len()).sum()
     }
 
     /// Enters a transaction. Returns its number and, unless a slot was free, the channel that tells its fate.
-    pub fn arrive(&mut self, now: Instant, max_wait: Option<Duration>) -> (u64, Option<oneshot::Receiver<()>>) {
+    pub fn arrive(
+        &mut self,
+        claimant: Claimant,
+        now: Instant,
+        max_wait: Option<Duration>,
+    ) -> (u64, Option<oneshot::Receiver<()>>) {
         self.last_number += 1;
         let number = self.last_number;
-        if self.has_free_slot() {
-            self.holders.insert(number, Holder { admitted: now, renewed: now });
+        if self.has_free_slot() || (claimant.is_superuser && self.has_reserved_slot()) {
+            self.holders.insert(number, Holder { is_superuser: claimant.is_superuser, admitted: now, renewed: now });
             return (number, None);
         }
 
         let (admit, turn) = oneshot::channel();
-        self.waiters.insert(number, Waiter { arrived: now, max_wait, admit });
+        let pass = self.pass + 1.0 / claimant.weight as f64;
+        let queue = self.queues.entry(claimant.role).or_insert_with(|| Queue { pass, waiters: BTreeMap::new() });
+        queue.waiters.insert(number, Waiter { claimant, arrived: now, max_wait, admit });
         (number, Some(turn))
     }
 
@@ -84,9 +129,12 @@ impl Slots {
         }
     }
 
-    pub fn leave(&mut self, number: u64, now: Instant) {
-        if self.holders.remove(&number).is_none() {
-            self.waiters.remove(&number);
+    pub fn leave(&mut self, role: u32, number: u64, now: Instant) {
+        if self.holders.remove(&number).is_none()
+            && let Some(queue) = self.queues.get_mut(&role)
+        {
+            queue.waiters.remove(&number);
+            self.queues.retain(|_, queue| !queue.waiters.is_empty());
         }
         self.fill(now);
     }
@@ -101,14 +149,17 @@ impl Slots {
         let target = match must_limit {
             true if is_severe => self.usual_limit * SEVERE_SHARE,
             true => self.usual_limit,
-            false if self.waiters.is_empty() => self.limit.max(self.usual_limit),
+            false if self.queues.is_empty() => self.limit.max(self.usual_limit),
             false => f64::INFINITY,
         };
         self.limit = target.clamp(self.limit / step, self.limit * step);
 
         let silence_max = SILENCE_MIN + scheduler_delay * SILENCE_DELAYS;
         self.holders.retain(|_, holder| now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX);
-        self.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+        self.queues.retain(|_, queue| {
+            queue.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+            !queue.waiters.is_empty()
+        });
         self.fill(now);
     }
 
@@ -116,12 +167,25 @@ impl Slots {
         (self.holders.len() as f64) < self.limit
     }
 
-    /// The oldest waiter, or the newest once the oldest has used half of its time. Some will be refused either way then, and
-    /// arrival order would make all the others wait almost as long.
+    fn has_reserved_slot(&self) -> bool {
+        let taken = self.holders.values().filter(|holder| holder.is_superuser).take(RESERVED_SLOTS).count();
+        taken < RESERVED_SLOTS.min(self.holders.len())
+    }
+
+    /// The next queue's oldest waiter, or its newest once the oldest has used half of its time. Some will be refused either way
+    /// then, and arrival order would make all the others wait almost as long.
     fn next_waiter(&mut self, now: Instant) -> Option<(u64, Waiter)> {
-        let oldest = self.waiters.values().next()?;
+        let queue = self.queues.values_mut().min_by(|left, right| left.pass.total_cmp(&right.pass))?;
+        let oldest = queue.waiters.values().next()?;
         let is_shedding = oldest.max_wait.is_some_and(|max_wait| now - oldest.arrived > max_wait / 2);
-        if is_shedding { self.waiters.pop_last() } else { self.waiters.pop_first() }
+        let (number, waiter) = if is_shedding { queue.waiters.pop_last()? } else { queue.waiters.pop_first()? };
+
+        self.pass = queue.pass;
+        queue.pass += 1.0 / waiter.claimant.weight as f64;
+        if queue.waiters.is_empty() {
+            self.queues.remove(&waiter.claimant.role);
+        }
+        Some((number, waiter))
     }
 
     fn fill(&mut self, now: Instant) {
@@ -129,7 +193,8 @@ impl Slots {
             && let Some((number, waiter)) = self.next_waiter(now)
         {
             if waiter.admit.send(()).is_ok() {
-                self.holders.insert(number, Holder { admitted: now, renewed: now });
+                self.holders
+                    .insert(number, Holder { is_superuser: waiter.claimant.is_superuser, admitted: now, renewed: now });
             }
         }
     }

@@ -3,30 +3,31 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::*;
 
 const DELAY: Duration = Duration::from_millis(5);
+const APP: Claimant = Claimant { role: 1, weight: 64, is_superuser: false };
 
 /// One slot, which transaction 1 holds, and the turns of transactions 2, 3 and so on.
 fn full<const N: usize>(max_waits: [Option<Duration>; N]) -> (Slots, Instant, [oneshot::Receiver<()>; N]) {
     let (mut slots, now) = (Slots::new(1), Instant::now());
-    assert!(slots.arrive(now, None).1.is_none());
-    let turns = max_waits.map(|max_wait| slots.arrive(now, max_wait).1.unwrap());
+    assert!(slots.arrive(APP, now, None).1.is_none());
+    let turns = max_waits.map(|max_wait| slots.arrive(APP, now, max_wait).1.unwrap());
     (slots, now, turns)
 }
 
 #[test]
 fn a_slot_passes_to_the_oldest_waiter_that_is_left() {
     let (mut slots, now, [_cancelled, mut overdue, mut next, mut last]) = full([None, Some(DELAY), None, None]);
-    slots.leave(2, now);
+    slots.leave(APP.role, 2, now);
     slots.tick(now + QUICK_AGE + DELAY, true, DELAY);
     assert_eq!((overdue.try_recv(), next.try_recv()), (Err(TryRecvError::Closed), Err(TryRecvError::Empty)));
 
-    slots.leave(1, now + QUICK_AGE + DELAY);
+    slots.leave(APP.role, 1, now + QUICK_AGE + DELAY);
     assert_eq!((next.try_recv(), last.try_recv()), (Ok(()), Err(TryRecvError::Empty)));
 }
 
 #[test]
 fn the_newest_waiter_goes_first_while_the_oldest_is_about_to_be_refused() {
     let (mut slots, now, [mut oldest, mut newest]) = full([Some(DELAY * 3); 2]);
-    slots.leave(1, now + DELAY * 2);
+    slots.leave(APP.role, 1, now + DELAY * 2);
     assert_eq!((oldest.try_recv(), newest.try_recv()), (Err(TryRecvError::Empty), Ok(())));
 }
 
@@ -36,7 +37,7 @@ fn a_blocked_holder_gives_its_slot_back_once() {
     slots.tick(now + HOLD_MAX / 2, true, DELAY);
     assert_eq!(next.try_recv(), Ok(()));
 
-    slots.leave(1, now + HOLD_MAX / 2);
+    slots.leave(APP.role, 1, now + HOLD_MAX / 2);
     assert_eq!(last.try_recv(), Err(TryRecvError::Empty));
 }
 
@@ -66,4 +67,21 @@ fn the_limit_follows_congestion() {
 
     (0..400).for_each(|_| slots.tick(now + SLOW_AGE, true, SEVERE_DELAY * 2));
     assert_eq!(slots.limit, SEVERE_SHARE);
+}
+
+#[test]
+fn roles_are_admitted_in_proportion_to_their_weights() {
+    let (mut slots, now, _flood) = full([None; 100]);
+    for _ in 0..20 {
+        slots.arrive(Claimant { role: 2, weight: 128, ..APP }, now, None);
+    }
+    let roles = [(); 6].map(|()| slots.next_waiter(now).unwrap().1.claimant.role);
+    assert_eq!(roles, [2, 1, 2, 2, 1, 2]);
+}
+
+#[test]
+fn superusers_have_a_few_slots_of_their_own() {
+    let (mut slots, now, _flood) = full([None; 100]);
+    let waits = [(); 4].map(|()| slots.arrive(Claimant { role: 2, is_superuser: true, ..APP }, now, None).1.is_some());
+    assert_eq!(waits, [false, false, false, true]);
 }
