@@ -55,6 +55,8 @@ pub struct Ddl<'a> {
     pub(crate) lock_mode: LockMode,
     /// The strongest mode in which it has locked each.
     pub(crate) locked: BTreeMap<u32, LockMode>,
+    /// The OID of the role that builds indexes in place of their table's owner.
+    pub(crate) index_builder: Option<u32>,
 }
 
 impl<'a> Ddl<'a> {
@@ -67,6 +69,7 @@ impl<'a> Ddl<'a> {
             activity,
             lock_mode: LockMode::AccessExclusive,
             locked: BTreeMap::new(),
+            index_builder: None,
         }
     }
 

@@ -5,7 +5,7 @@ mod text_search;
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_bind::index_functions::{Reachable, changed_scope, rename_stored_schema};
-use sql_catalog::{Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility};
+use sql_catalog::{Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility, Table};
 use sql_error::{RetryScope, SqlError, code};
 use sql_parser::Statement;
 
@@ -68,9 +68,27 @@ pub(crate) async fn follow_changes(ddl: &mut Ddl<'_>, statement: &Statement, bef
                 indexes.push(index.id);
             }
         }
-        Box::pin(rebuild(ddl, statement, change, Some(&indexes))).await?;
+
+        ddl.index_builder = weaker_author(ddl, &table);
+        let rebuilt = Box::pin(rebuild(ddl, statement, change, Some(&indexes))).await;
+        ddl.index_builder = None;
+        rebuilt?;
     }
     Ok(())
+}
+
+/// The current user, if it can change a function of a table's indexes and has fewer privileges than the table's owner.
+/// Its statement must not run that function as the owner.
+fn weaker_author(ddl: &Ddl<'_>, table: &Table) -> Option<u32> {
+    let catalog = ddl.catalog();
+    let user = ddl.roles();
+    let owner = catalog.enabled_roles(table.owner, ddl.activity.database_id);
+
+    let is_author = |column: &ColumnDescriptor| {
+        Reachable::of(&catalog, column).functions.values().any(|routine| user.has(routine.owner))
+    };
+    let is_weaker = owner.has(user.id) && !user.has(table.owner);
+    (is_weaker && table.function_index_columns().any(is_author)).then_some(user.id)
 }
 
 /// Whether a change of this object may change what a function body does.

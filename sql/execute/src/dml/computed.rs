@@ -2,7 +2,7 @@
 
 use sql_bind::ColumnInfo;
 use sql_bind::index_functions::Reachable;
-use sql_bind::tree::{EvalContext, Expr, Traits};
+use sql_bind::tree::{EvalContext, Expr, Op, Traits};
 use sql_catalog::{IndexDescriptor, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -37,6 +37,12 @@ impl Computed {
         self.calls.is_some()
     }
 
+    pub fn checks_domain(&self) -> bool {
+        let mut found = false;
+        self.value.walk(&mut |part| found |= matches!(part.op, Op::Constrain(_)));
+        found
+    }
+
     /// Whether two rows differ in one of its inputs.
     pub fn has_other_inputs(&self, old: &[Datum], new: &[Datum]) -> bool {
         self.value.uses(|at| old.get(at).zip(new.get(at)).is_none_or(|(old, new)| !are_identical(old, new)))
@@ -55,21 +61,24 @@ impl Computed {
     }
 }
 
-/// Whether a table's indexes call only functions of superusers and of the current user, and its owner cannot call one.
+/// Whether a table's indexes use only objects of superusers and of the current user, and call a function that the table's
+/// owner cannot.
 pub(super) fn excludes_owner(running: &Running, table: &Table) -> bool {
     let catalog = &*running.catalog;
     let owner = catalog.enabled_roles(table.owner, running.view.database_id);
+    let is_trusted = |id: u32| id == running.view.user().id || catalog.role(id).is_some_and(|role| role.is_superuser);
 
     let mut is_excluded = false;
     for column in table.function_index_columns() {
-        for routine in Reachable::of(catalog, column).functions.values() {
-            let is_superusers = catalog.role(routine.owner).is_some_and(|role| role.is_superuser);
-            if !is_superusers && routine.owner != running.view.user().id {
-                return false;
-            }
-            is_excluded |= !owner.may(routine.securable(), Privileges::EXECUTE)
-                || !catalog.may_use_schema(&owner, routine.schema_id);
+        let Reachable { functions, seen, .. } = Reachable::of(catalog, column);
+        let mut objects = functions.keys().chain(&seen).filter_map(|id| catalog.named_object(*id));
+        if objects.any(|object| object.id != table.id && !is_trusted(object.owner)) {
+            return false;
         }
+
+        is_excluded |= functions.values().any(|routine| {
+            !owner.may(routine.securable(), Privileges::EXECUTE) || !catalog.may_use_schema(&owner, routine.schema_id)
+        });
     }
     is_excluded
 }

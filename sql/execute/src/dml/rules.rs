@@ -248,9 +248,11 @@ impl Rules {
 
     async fn compute_virtual_as_owner(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         let owner = Actor::AtMostOwner(&self.table).context(running)?;
-        let stays = owner.view.user().id == running.view.user().id
-            || *self.indexes_need_writer.get_or_init(|| excludes_owner(running, &self.table));
-        self.fill_virtual(if stays { running } else { &*owner }, row).await
+        let needs_writer =
+            || !self.virtual_columns().any(Computed::checks_domain) && excludes_owner(running, &self.table);
+        let stays =
+            owner.view.user().id == running.view.user().id || *self.indexes_need_writer.get_or_init(needs_writer);
+        self.fill_virtual(if stays { running } else { &owner }, row).await
     }
 
     fn virtual_columns(&self) -> impl Iterator<Item = &Computed> {

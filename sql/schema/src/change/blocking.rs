@@ -46,9 +46,9 @@ async fn change_rows(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlErro
         let running = ddl.running_as(Actor::CurrentUser)?;
         ddl.host.serve_alteration(&running, table.id, Box::pin(rewrite(&running, plan, table))).await?;
     } else if !table.indexes.is_empty() {
-        let owner = ddl.catalog().user_of(table.owner)?;
-        ddl.host.enter(RunAs::restricted(owner))?;
-        let running = ddl.running_as(Actor::Owner(table))?;
+        let builder = ddl.catalog().user_of(ddl.index_builder.unwrap_or(table.owner))?;
+        ddl.host.enter(RunAs::restricted(builder))?;
+        let running = ddl.running_as(Actor::CurrentUser)?;
         let filled = ddl.host.serve_alteration(&running, table.id, Box::pin(fill_indexes(&running, table))).await;
         ddl.host.leave();
         filled?;
