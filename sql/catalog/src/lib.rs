@@ -78,6 +78,7 @@ mod readable;
 pub mod released_names;
 pub mod sequence_cache;
 pub mod sequence_counter;
+mod sizes;
 mod snapshot;
 pub mod staged;
 mod statistics;

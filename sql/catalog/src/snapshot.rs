@@ -18,7 +18,6 @@ mod regions;
 mod role_limits;
 mod roles;
 mod routines;
-mod sizes;
 mod user_types;
 
 pub use name_rules::NameRules;
@@ -96,7 +95,7 @@ pub struct Catalog {
     /// By schema and name.
     relations: Names<RelationRef>,
     graph: Graph,
-    sizes: sizes::Sizes,
+    sizes: crate::sizes::Sizes,
     /// The descriptors that store a definition as SQL text.
     legacy: OrdSet<u32>,
     /// For each foreign key: the table that it refers to, and the one that has it.
@@ -387,7 +386,8 @@ impl Catalog {
         self.contents.insert((table.schema_id, table.id));
         self.references.extend(table.foreign_keys.iter().map(|key| (key.referenced_table, table.id)));
         self.inheritance.extend(table.parents.iter().map(|parent| (*parent, table.id)));
-        self.sizes.insert(table.id, table.owner, table.schema_id, table.descriptor());
+        let size = table.size.get_or_init(|| self.sizes.measure(table.owner, table.schema_id, table.descriptor()));
+        self.sizes.insert(table.id, size.clone());
         self.graph.insert(table.id, table_edges(&table));
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());

@@ -1,5 +1,7 @@
 //! A table in memory: its descriptor, and what is worked out from it once.
 
+use std::sync::{Arc, OnceLock};
+
 use bytes::Bytes;
 use sql_context::names::is_named;
 use sql_storage::{KeyColumn, RowCodec, StoredColumn, encode_key};
@@ -21,6 +23,8 @@ pub struct Table {
     pub visible_positions: Vec<usize>,
     /// The regions of its rows, in key order. Empty unless it is REGIONAL BY ROW.
     pub regions: Vec<RowRegion>,
+    /// Set when it first enters a catalog. Plans can keep a table longer than its catalog.
+    pub(crate) size: OnceLock<Arc<crate::sizes::Size>>,
 }
 
 /// A region of a REGIONAL BY ROW table.
@@ -85,7 +89,7 @@ impl Table {
         .with_types(settings.user_types)
         .only(|position| !descriptor.columns[position].is_virtual());
         let regions = descriptor.row_regions().into_iter().map(RowRegion::new).collect();
-        Table { descriptor, regions, codec, absent, primary_positions, visible_positions }
+        Table { descriptor, regions, codec, absent, primary_positions, visible_positions, size: OnceLock::new() }
     }
 
     /// The descriptor.

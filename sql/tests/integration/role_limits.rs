@@ -182,3 +182,29 @@ fn prepared_transactions_are_counted_in_the_cluster() {
         passes(&mut far, "BEGIN; PREPARE TRANSACTION 'b'").await;
     });
 }
+
+#[test]
+fn old_versions_that_sessions_keep_are_limited() {
+    in_runtime(async {
+        // The default limit is then 256 KiB.
+        let node =
+            support::nodes(1, 75, SqlSettings { node_memory_bytes: 2 << 20, ..SqlSettings::default() }).await.remove(0);
+        passes(&mut session(&node).await, ROLES).await;
+        let mut app = log_in(&node, "app").await;
+        let rewrite = |version: usize| format!("ALTER ROLE app SET app.x = '{version:050000}'");
+
+        let mut readers = Vec::new();
+        while run(&mut app, &rewrite(readers.len())).await.is_ok() {
+            let mut reader = log_in(&node, "app").await;
+            passes(&mut reader, "BEGIN; SELECT 1").await;
+            readers.push(reader);
+            assert!(readers.len() < 10, "old versions pile up");
+        }
+        fails(&mut app, &rewrite(0), "old versions").await;
+
+        for reader in readers {
+            reader.close().await;
+        }
+        passes(&mut app, &rewrite(0)).await;
+    });
+}

@@ -8,7 +8,7 @@ use sql_context::share::{Limit, SHARED_WITH, Share, Shares, UNLIMITED, is_role_l
 use sql_error::SqlError;
 
 use super::Catalog;
-use super::sizes::Holder;
+use crate::sizes::Holder;
 use crate::{RoleDescriptor, SUPERUSER_OID};
 
 /// All ordinary roles together can grow the catalog to this multiple of the default for one.
@@ -90,7 +90,7 @@ impl Catalog {
 
     /// The payer and the size of one descriptor.
     pub(crate) fn charge_for(&self, id: u32) -> Option<(u32, usize)> {
-        self.sizes.by_object.get(&id).map(|(holder, bytes)| (self.payer_for(*holder), *bytes))
+        self.sizes.by_object.get(&id).map(|size| (self.payer_for(size.holder), size.bytes))
     }
 
     fn payer_for(&self, holder: Holder) -> u32 {
@@ -102,6 +102,28 @@ impl Catalog {
             }
         };
         owner.and_then(|owner| self.payer_of(owner)).map_or(SUPERUSER_OID, |payer| payer.id)
+    }
+
+    /// Refuses another version of a payer's objects while this node holds too many old ones.
+    pub(crate) fn check_old_versions(&self, payer: u32, shares: &Shares) -> Result<(), SqlError> {
+        // Other roles' sessions keep them too, so a low limit does not apply.
+        let allowance = shares.default_of(Limit::Definitions);
+        let resident = self.sizes.resident.lock();
+        let Some(payer) = self.role(payer).filter(|_| resident.total_bytes > allowance) else { return Ok(()) };
+
+        let own = resident.by_holder.iter().filter(|(holder, _)| self.payer_for(**holder) == payer.id);
+        let resident_bytes: usize = own.map(|(_, bytes)| *bytes).sum();
+        drop(resident);
+
+        // A session that has written all of them keeps a second copy for a while.
+        let current_bytes = self.definition_bytes_by_payer().get(&payer.id).copied().unwrap_or(0);
+        if resident_bytes <= 2 * current_bytes + allowance {
+            return Ok(());
+        }
+        Err(Limit::Definitions
+            .refusal(&payer.name, allowance)
+            .detail("Sessions of this node still hold that much in old versions of its definitions.")
+            .hint("End old transactions and idle sessions."))
     }
 
     /// Checks the objects that the role `author` has added, grown or given away since `before`. Its other sessions have

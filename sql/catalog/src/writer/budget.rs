@@ -32,7 +32,8 @@ impl Budget {
     /// Admits the write of an object, which turns the transaction's catalog `before` into `after`.
     pub fn admit(&mut self, committed: &Catalog, before: &Catalog, after: &Catalog, id: u32) -> Result<(), SqlError> {
         self.written.remove(&id);
-        let (Some(author), Some((_, bytes))) = (&self.author, after.charge_for(id)) else { return Ok(()) };
+        let (Some(author), Some((payer, bytes))) = (&self.author, after.charge_for(id)) else { return Ok(()) };
+        after.check_old_versions(payer, &author.shares)?;
 
         let mut memory = Charge::new(author.memory.pool().share(), Limit::Memory);
         memory.try_resize(bytes)?;

@@ -4,9 +4,8 @@ use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use sql_catalog::FrozenCatalog;
-use sql_context::RunAs;
 use sql_context::interrupt::SessionLimits;
-use sql_context::{CancelToken, Deadline};
+use sql_context::{CancelToken, Deadline, RunAs};
 use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
