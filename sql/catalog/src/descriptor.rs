@@ -47,7 +47,7 @@ pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescripto
 pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::{Locale, TextRules};
-pub use naming::{IndexScope, NamedObject, ScopeEntry};
+pub use naming::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };

@@ -114,7 +114,7 @@ pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody, UserCast,
 };
-pub use descriptor::{IndexScope, NamedObject, ScopeEntry};
+pub use descriptor::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;

@@ -29,8 +29,8 @@ pub(crate) struct Frame<'a> {
     pub transition_tables: Vec<TransitionTable>,
     /// The stored form of the current statement, in a standard body.
     pub definition: Option<&'a StoredDefinition>,
-    /// The owner of the routine.
-    pub author: Option<u32>,
+    /// The OID of the routine.
+    pub routine_id: Option<u32>,
 }
 
 /// A [`VariableName`] that borrows from the routine, so that a call does not allocate it.
@@ -84,7 +84,7 @@ impl<'a> Frame<'a> {
             hidden: Vec::new(),
             transition_tables: Vec::new(),
             definition: None,
-            author: None,
+            routine_id: None,
         }
     }
 
@@ -103,7 +103,7 @@ impl<'a> Frame<'a> {
             hidden: self.hidden.clone(),
             transition_tables: self.transition_tables.clone(),
             definition: self.definition.and_then(StoredDefinition::resolved).cloned(),
-            author: self.author,
+            routine_id: self.routine_id,
         }
     }
 

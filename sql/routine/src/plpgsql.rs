@@ -165,7 +165,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
     ) -> Result<Self, SqlError> {
         let program = body.program.as_ref().ok_or_else(|| SqlError::internal("a body is not in PL/pgSQL"))?;
         let mut frame = Frame::new(checks::name_conflict(program, &host.state().session.settings));
-        frame.author = routine.map(|routine| routine.owner);
+        frame.routine_id = routine.map(|routine| routine.id);
         let returned = KeptRows::new(host.state().memory);
         let found = frame.declare(routine.map(|routine| &*routine.name), "found", PgType::Bool, Datum::Bool(false));
 

@@ -169,7 +169,7 @@ fn converts_by_name(context: &Context, call: &RoutineCall, fields: &[Field]) -> 
 /// A frame with one variable per input parameter. Missing arguments are NULL.
 pub(crate) fn input_frame(call: &RoutineCall, args: Vec<Datum>) -> Frame<'_> {
     let mut frame = Frame::new(NameConflict::UseColumn);
-    frame.author = Some(call.routine.owner);
+    frame.routine_id = Some(call.routine.id);
     let mut args = args.into_iter();
     for (parameter, ty) in call.routine.parameters.iter().zip(&call.types) {
         if parameter.mode.is_input() {

@@ -53,7 +53,7 @@ pub(crate) async fn run_dynamic<H: Host>(
 ) -> Result<StatementResult, SqlError> {
     let _hold = host.state().memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
     let mut frame = Frame::new(NameConflict::UseColumn);
-    frame.author = caller.author;
+    frame.routine_id = caller.routine_id;
     frame.transition_tables.clone_from(&caller.transition_tables);
     for (number, (value, ty)) in (1..).zip(params) {
         let variable = frame.add(ty, value);

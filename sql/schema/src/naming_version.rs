@@ -1,6 +1,7 @@
-//! Records the cluster version at which an object got its name. See [`sql_catalog::NameRules`].
+//! Records when an object got its name. See [`sql_catalog::NameRules`].
 
 use sql_catalog::{Descriptor, NamedObject};
+use sql_error::SqlError;
 
 use crate::context::Ddl;
 
@@ -10,17 +11,30 @@ impl Ddl<'_> {
         self.naming_version() >= Some(NamedObject::RULES_VERSION) || self.catalog().has_names_under_rules()
     }
 
-    /// Sets the `named_at_version` of an object that is about to be written.
-    pub(crate) fn record_naming_version(&self, descriptor: &mut Descriptor) {
+    /// The current time, if routines may store it.
+    pub(crate) fn naming_time_ns(&self) -> Result<Option<u64>, SqlError> {
+        let is_stored = self.naming_version() >= Some(NamedObject::RULES_VERSION);
+        Ok(if is_stored { Some(self.node.database.now()?.wall_ns) } else { None })
+    }
+
+    /// Updates an object that is about to be written, if its name or schema is new.
+    pub(crate) fn record_naming(&self, descriptor: &mut Descriptor) -> Result<(), SqlError> {
         let catalog = self.catalog();
         let old = catalog.named_object(descriptor.id());
+        if let Descriptor::Routine(routine) = descriptor
+            && old.is_none_or(|old| old.name != routine.name || old.schema_id != routine.schema_id)
+            && let Some(now_ns) = self.naming_time_ns()?
+        {
+            routine.times.get_or_insert_default().named_ns = now_ns;
+        }
+
         let (name, schema_id, version) = match descriptor {
             Descriptor::Table(own) => (&own.name, own.schema_id, &mut own.named_at_version),
             Descriptor::Type(own) => (&own.name, own.schema_id, &mut own.named_at_version),
             Descriptor::Routine(own) => (&own.name, own.schema_id, &mut own.named_at_version),
             Descriptor::Object(own) => (&own.name, own.schema_id, &mut own.named_at_version),
             Descriptor::Extension(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            _ => return,
+            _ => return Ok(()),
         };
 
         // An ordinary role must not carry an old name's precedence onto the search paths of others.
@@ -29,5 +43,6 @@ impl Ddl<'_> {
             Some(old) => *version = old.named_at_version,
             None => *version = self.naming_version().filter(|own| *own >= NamedObject::RULES_VERSION).or(*version),
         }
+        Ok(())
     }
 }

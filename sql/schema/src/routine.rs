@@ -63,6 +63,7 @@ pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -
         standard_body: None,
         named_types: Vec::new(),
         named_at_version: ddl.naming_version(),
+        times: None,
         comment: None,
     })
 }
@@ -94,9 +95,13 @@ pub(crate) async fn store_routine(
             (routine.id, routine.owner, routine.acl, routine.comment) =
                 (old.id, old.owner, old.acl.clone(), old.comment.clone());
             routine.named_at_version = old.named_at_version;
+            routine.times = old.times;
         }
         Some(old) => return Err(exists_already(old)),
         None => routine.id = ddl.node.manager.allocate_id().await?,
+    }
+    if let Some(now_ns) = ddl.naming_time_ns()? {
+        routine.times.get_or_insert_default().defined_ns = now_ns;
     }
     ddl.put_descriptor(Descriptor::Routine(routine.clone())).await
 }

@@ -22,7 +22,7 @@ impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
         self.check_built_ins(&descriptor)?;
-        self.record_naming_version(&mut descriptor);
+        self.record_naming(&mut descriptor)?;
         collation::check_storable(&descriptor, &*self.node.cluster)?;
         let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {

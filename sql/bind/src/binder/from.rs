@@ -416,7 +416,7 @@ impl Binder<'_> {
             schema.is_none_or(|schema| {
                 self.may_use_schema(schema.id)
                     && !self.has_later_relation(schema.id, name)
-                    && !self.context.catalog.yields_to_system_table(session, self.author(), schema.id, name)
+                    && !self.context.catalog.yields_to_system_table(session, self.routine_id(), schema.id, name)
             })
         };
         session.search_path.iter().filter(is_searched).cloned().collect()

@@ -69,24 +69,29 @@ pub(super) fn resolves_alike(context: FunctionContext<'_>, column: &ColumnDescri
     let in_session = Reachable::search(catalog, column, catalog.name_rules(session), &path, Depth::Calls);
 
     // Overloads that cannot take a call must not keep queries from using the index.
-    let may_take_call = |caller: &RoutineDescriptor, callee: &RoutineDescriptor| {
+    let may_take_call = |caller: u32, callee: &RoutineDescriptor, yields: bool| {
         let inputs = callee.inputs().filter(|input| input.default.is_none());
         let mut types = inputs.filter_map(|input| catalog.type_of(input.ty).ok()?.base.user_oid());
-        types.all(|id| in_index.types.contains(&id))
-            && (caller.owner == callee.owner
-                || in_index.functions.values().any(|known| known.name == callee.name)
-                || !context.to_owned().yields_to_built_in(callee))
+        let is_newer = catalog.name_rules(session).within(Some(caller)).is_newer_than_body(callee);
+        let mut rivals = in_index.functions.values().filter(|known| known.name == callee.name);
+        let always_loses = yields
+            && rivals.all(|rival| {
+                is_newer
+                    && rival.schema_id == callee.schema_id
+                    && in_index.calls.get(&(caller, rival.id)) != Some(&true)
+            });
+        !always_loses && types.all(|id| in_index.types.contains(&id))
     };
     let is_new = |id: &u32| !in_index.functions.contains_key(id);
-    let differs = |(caller, callee): &(u32, u32)| {
-        let both = in_index.functions.get(caller).zip(catalog.routine(*callee));
-        both.is_some_and(|(caller, callee)| may_take_call(caller, callee))
+    let differs = |(&(caller, callee), &yields): (&(u32, u32), &bool)| match in_index.calls.get(&(caller, callee)) {
+        Some(known) => *known != yields,
+        None => !is_new(&caller) && catalog.routine(callee).is_some_and(|own| may_take_call(caller, own, yields)),
     };
     let occurs = |ty: PgType| ty.user_oid().is_none_or(|id| in_index.types.contains(&id));
     let mut casts = in_session.functions.values().filter_map(|routine| routine.as_cast());
 
-    in_index.functions.keys().all(|id| in_session.functions.contains_key(id))
-        && !in_session.calls.difference(&in_index.calls).any(differs)
+    in_index.calls.keys().all(|call| in_session.calls.contains_key(call))
+        && !in_session.calls.iter().any(differs)
         && !casts.any(|cast| is_new(&cast.id) && occurs(cast.source) && occurs(cast.target))
 }
 

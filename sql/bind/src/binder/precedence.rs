@@ -1,4 +1,4 @@
-//! Applies [`NameRules`] to calls: another role's overload gets only those that no built-in function accepts.
+//! Applies [`NameRules`] to calls: another role's overload gets only those that no built-in or older function accepts.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::tree::Expr;
 impl<'a> Binder<'a> {
     /// The rules for the names in the text that is being bound.
     pub(super) fn name_rules(&self) -> NameRules<'a> {
-        self.context.catalog.name_rules(self.context.session).written_by(self.author())
+        self.context.catalog.name_rules(self.context.session).within(self.routine_id())
     }
 
-    /// The owner of the routine whose body is being bound.
-    pub(super) fn author(&self) -> Option<u32> {
+    /// The OID of the routine whose body is being bound.
+    pub(super) fn routine_id(&self) -> Option<u32> {
         match self.variables {
             Known::None => None,
-            Known::Parameters(variables) | Known::Arguments(variables, ..) => variables.author,
+            Known::Parameters(variables) | Known::Arguments(variables, ..) => variables.routine_id,
         }
     }
 
@@ -43,19 +43,19 @@ impl<'a> Binder<'a> {
         }
 
         let args = self.trial_arguments(args)?;
-        self.yield_to_built_in(parts, &mut all, &args);
+        self.remove_yielding(parts, &mut all, &args);
         let chosen = choose(name, all, &args, is_built_in(name), self.context).ok().flatten();
         chosen.map_or(Ok(()), |(routine, _)| self.require_schema_usage(routine.schema_id))
     }
 
-    /// Removes the routines that must leave a call of this name to a built-in function.
-    pub(super) fn yield_to_built_in(
+    /// Removes the routines that must leave a call of this name to a built-in or an older function.
+    pub(super) fn remove_yielding(
         &self,
         parts: &[String],
         routines: &mut Vec<Arc<RoutineDescriptor>>,
         args: &[(Option<String>, Expr)],
     ) {
-        let [name] = parts else { return };
+        let Some(name) = parts.last() else { return };
         if self.pinned.is_some() || self.legacy_routines().is_some() {
             return;
         }
@@ -65,8 +65,25 @@ impl<'a> Binder<'a> {
         let may_take =
             |routine: &Arc<RoutineDescriptor>| rules.may_take_call(routine.id, types.iter().map(Type::declared));
         let has_names = args.iter().any(|(name, _)| name.is_some());
-        if !routines.iter().all(may_take) && built_in_accepts(name, &types, has_names) {
+        if routines.iter().all(may_take) {
+            return;
+        }
+        if parts.len() == 1 && built_in_accepts(name, &types, has_names) {
             routines.retain(may_take);
+            return;
+        }
+
+        let is_established = |routine: &Arc<RoutineDescriptor>| !rules.is_newer_than_body(routine) || may_take(routine);
+        let established = Vec::from_iter(routines.iter().filter(|routine| is_established(routine)).cloned());
+        if established.len() < routines.len()
+            && let Ok(Some((chosen, _))) = choose(name, established, args, false, self.context)
+        {
+            // They are in the order of the search path.
+            let mut is_earlier = true;
+            routines.retain(|routine| {
+                is_earlier &= routine.schema_id != chosen.schema_id;
+                is_earlier || is_established(routine)
+            });
         }
     }
 }

@@ -110,7 +110,7 @@ impl Binder<'_> {
         self.declare_row_arguments(&found, &mut args)?;
 
         let candidates = found.len();
-        self.yield_to_built_in(&parts, &mut found, &args);
+        self.remove_yielding(&parts, &mut found, &args);
         let has_yielded = found.len() < candidates;
         let chosen = match is_built_in || extension.is_some() {
             true => self.choose_beside_built_in(own, found, &args)?,

@@ -59,7 +59,7 @@ pub(super) fn input_variables(routine: &RoutineDescriptor, types: Vec<Type>) -> 
         hidden: Vec::new(),
         transition_tables: Vec::new(),
         definition: None,
-        author: Some(routine.owner),
+        routine_id: Some(routine.id),
     }
 }
 

@@ -46,10 +46,10 @@ impl Binder<'_> {
         }
         let mut found = self.routines_of(&parts)?;
         if found.iter().any(|routine| is_one(routine) && !self.name_rules().may_replace_built_in(routine.id))
-            && has_built_in_name(&call.name)
+            && (found.len() > 1 || has_built_in_name(&call.name))
         {
             let args = self.trial_arguments(call.args)?;
-            self.yield_to_built_in(&parts, &mut found, &args);
+            self.remove_yielding(&parts, &mut found, &args);
         }
 
         // If plain functions share the name, the arguments decide.

@@ -52,7 +52,7 @@ impl Binder<'_> {
                     || !has_built_in_operator(symbol, operands))
         };
 
-        let mut candidates = Vec::new();
+        let mut candidates: Vec<(&Arc<RoutineDescriptor>, Vec<PgType>)> = Vec::new();
         for operator in catalog.overloads(&schemas, symbol, true, is_candidate) {
             let types =
                 operator.inputs().map(|input| Ok(catalog.type_of(input.ty)?.base)).collect::<Result<Vec<_>>>()?;
@@ -61,6 +61,17 @@ impl Binder<'_> {
         if candidates.is_empty() {
             return Ok(None);
         }
+
+        let is_established = |operator: &RoutineDescriptor| {
+            !rules.is_newer_than_body(operator)
+                || rules.may_take_call(operator.id, operands.iter().map(|ty| ty.declared()))
+        };
+        let home = candidates.iter().find(|(own, _)| is_established(own)).map(|(own, _)| own.schema_id);
+        let mut is_earlier = true;
+        candidates.retain(|(operator, _)| {
+            is_earlier &= Some(operator.schema_id) != home;
+            is_earlier || is_established(operator)
+        });
 
         // An exact match wins. For this test, an untyped operand has the type of the other.
         let built_in = if qualifier.is_empty() { built_in_signatures(symbol) } else { Vec::new() };

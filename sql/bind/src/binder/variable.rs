@@ -31,8 +31,8 @@ pub struct Variables {
     pub transition_tables: Vec<TransitionTable>,
     /// The stored form of the statement, if it is part of a standard body.
     pub definition: Option<Definition>,
-    /// The owner of the routine.
-    pub author: Option<u32>,
+    /// The OID of the routine.
+    pub routine_id: Option<u32>,
 }
 
 /// A table that a trigger declares with REFERENCING.

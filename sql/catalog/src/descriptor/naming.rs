@@ -33,6 +33,17 @@ pub struct ScopeEntry {
     pub replaces_built_in: bool,
 }
 
+/// Orders the names of routines against the bodies that might call them. Both are nanoseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RoutineTimes {
+    /// When it got its name and schema.
+    #[serde(rename = "named_ns")]
+    pub named_ns: u64,
+    /// When it was created or last replaced.
+    #[serde(rename = "defined_ns")]
+    pub defined_ns: u64,
+}
+
 /// The common header of relations, types, routines, collations, text search objects and extensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NamedObject<'a> {

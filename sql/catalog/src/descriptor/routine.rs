@@ -73,6 +73,9 @@ pub struct RoutineDescriptor {
     /// The cluster version at which it got its name; `None` up to version 4. See [`crate::released_names`].
     #[serde(rename = "named_at_version", default, skip_serializing_if = "Option::is_none")]
     pub named_at_version: Option<u32>,
+    /// `None` up to cluster version 5.
+    #[serde(rename = "times", default, skip_serializing_if = "Option::is_none")]
+    pub times: Option<super::naming::RoutineTimes>,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment")]
     pub comment: Option<String>,

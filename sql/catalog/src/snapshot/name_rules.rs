@@ -16,7 +16,7 @@ use sql_context::names::is_temporary_schema;
 use sql_types::PgType;
 
 use super::{Catalog, RelationRef};
-use crate::descriptor::{DATABASE_OWNER_OID, IndexScope, NamedObject, ScopeEntry};
+use crate::descriptor::{DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, ScopeEntry};
 
 /// Carries an index's scope into the functions that it calls. No client can spell a name with a NUL.
 const SCOPE_SETTING: &str = "\0index.scope";
@@ -29,8 +29,8 @@ pub struct NameRules<'a> {
     database_id: u32,
     path: &'a [String],
     viewer: Viewer,
-    /// The owner of the routine whose body has the names.
-    author: Option<u32>,
+    /// The routine whose body has the names.
+    body: Option<&'a RoutineDescriptor>,
 }
 
 #[derive(Clone)]
@@ -43,10 +43,10 @@ enum Viewer {
 }
 
 impl<'a> NameRules<'a> {
-    /// The rules within the body of a routine of this owner.
+    /// The rules within the body of the routine with this OID.
     #[must_use]
-    pub fn written_by(self, author: Option<u32>) -> Self {
-        NameRules { author, ..self }
+    pub fn within(self, routine_id: Option<u32>) -> Self {
+        NameRules { body: routine_id.and_then(|id| self.catalog.routine(id)).map(|routine| &**routine), ..self }
     }
 
     /// The rules under another search path.
@@ -81,7 +81,9 @@ impl<'a> NameRules<'a> {
         };
 
         // The author of a body could have written the schema.
-        is_allowed || self.author == Some(object.owner) || self.lists_before(object.schema_id, "pg_catalog")
+        is_allowed
+            || self.body.is_some_and(|body| body.owner == object.owner)
+            || self.lists_before(object.schema_id, "pg_catalog")
     }
 
     /// The same for a function or operator with arguments of these declared types. The owner of a type defines its
@@ -94,6 +96,13 @@ impl<'a> NameRules<'a> {
                 && routine.inputs().any(|input| input.ty.pg_type() == ty)
         };
         self.may_replace_built_in(id) || arguments.into_iter().any(is_own_type)
+    }
+
+    /// Whether a routine got its name after the current body was written. Unless it [may take](Self::may_take_call) a
+    /// call, it leaves that to the older overloads in its own and earlier schemas.
+    pub fn is_newer_than_body(&self, routine: &RoutineDescriptor) -> bool {
+        let named_ns = routine.times.unwrap_or_default().named_ns;
+        self.body.is_some_and(|body| named_ns > body.times.unwrap_or_default().defined_ns)
     }
 
     /// Whether the search path names both schemas, in this order.
@@ -120,18 +129,18 @@ impl Catalog {
             Some(UNSCOPED) => Viewer::UnscopedIndex,
             Some(list) => Viewer::Index(list.split(',').filter_map(entry).collect()),
         };
-        NameRules { catalog: self, database_id: session.database_id, path: &session.search_path, viewer, author: None }
+        NameRules { catalog: self, database_id: session.database_id, path: &session.search_path, viewer, body: None }
     }
 
     /// The rules for a role, under an empty search path.
     pub fn name_rules_of_role(&self, role: u32, database_id: u32) -> NameRules<'_> {
-        NameRules { catalog: self, database_id, path: &[], viewer: Viewer::Role(role), author: None }
+        NameRules { catalog: self, database_id, path: &[], viewer: Viewer::Role(role), body: None }
     }
 
     /// The rules for the functions of an index, under an empty search path.
     pub fn name_rules_of_index(&self, scope: Option<&IndexScope>) -> NameRules<'_> {
         let viewer = scope.map_or(Viewer::UnscopedIndex, |scope| Viewer::Index(self.ids_in_scope(scope)));
-        NameRules { catalog: self, database_id: 0, path: &[], viewer, author: None }
+        NameRules { catalog: self, database_id: 0, path: &[], viewer, body: None }
     }
 
     /// The setting under which [`Catalog::name_rules`] returns the rules of an index.

@@ -298,6 +298,7 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
         body: "table item".into(),
         standard_body: None,
         named_types: vec![4],
+        times: None,
         named_at_version: None,
         comment: comment(),
     };
@@ -309,6 +310,8 @@ fn routine(golden: &mut Golden) -> RoutineDescriptor {
     let standard_body = Some(golden.json("StandardBody", body));
     golden
         .json("RoutineDescriptor, with a version", RoutineDescriptor { named_at_version: Some(5), ..routine.clone() });
+    let times = Some(golden.json("RoutineTimes", RoutineTimes { named_ns: 1, defined_ns: 2 }));
+    golden.json("RoutineDescriptor, with times", RoutineDescriptor { times, ..routine.clone() });
     golden.json("RoutineDescriptor, standard body", RoutineDescriptor { standard_body, ..routine.clone() });
     aggregate_and_operator(golden, &routine);
     golden.json("RoutineDescriptor", routine)

@@ -96,7 +96,7 @@ visit_fields! {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
         nested: [acl, parameters, result, standard_body, aggregate, operator],
         plain: [name, is_procedure, language, returns_set, volatility, is_strict, is_security_definer, settings, hints,
-            body, named_at_version, comment]
+            body, named_at_version, times, comment]
     }
     StandardBody { ids: [], nested: [statements], plain: [is_atomic, returns] }
     Parameter { ids: [], nested: [ty, default], plain: [name, mode] }

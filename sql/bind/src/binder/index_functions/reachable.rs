@@ -12,7 +12,7 @@ use sql_types::{PgType, Type, unicode};
 
 use super::search_path;
 use crate::binder::names::normalize;
-use crate::binder::precedence::built_in_accepts;
+use crate::binder::precedence::{built_in_accepts, has_built_in_name};
 
 /// The keywords of constructs that apply operators without naming them.
 const IMPLIED_OPERATORS: [(&[&str], &[&str]); 6] = [
@@ -29,8 +29,8 @@ const IMPLIED_OPERATORS: [(&[&str], &[&str]); 6] = [
 pub struct Reachable {
     /// The functions, operators and casts that it may execute. A name in a body reaches all of its overloads.
     pub functions: BTreeMap<u32, Arc<RoutineDescriptor>>,
-    /// Pairs of a caller and a callee among those.
-    pub calls: BTreeSet<(u32, u32)>,
+    /// Pairs of a caller and a callee among those, and whether the callee yields to other overloads.
+    pub calls: BTreeMap<(u32, u32), bool>,
     /// The called names that match no user function, such as those of built-in functions.
     pub unmatched: BTreeSet<String>,
     /// The objects of all kinds that its names may resolve to.
@@ -170,7 +170,7 @@ impl Search<'_> {
 
     fn calls(&mut self, caller: &RoutineDescriptor, path: &[String]) {
         let catalog = self.catalog;
-        let rules = self.rules.clone().along(path).written_by(Some(caller.owner));
+        let rules = self.rules.clone().along(path).within(Some(caller.id));
         for (qualifier, name) in sql_parser::called_names(&caller.body) {
             let name = normalize(&name);
             let qualifier = qualifier.as_ref().map(normalize);
@@ -330,7 +330,13 @@ impl Search<'_> {
     }
 
     fn call(&mut self, caller: u32, callee: u32, path: &[String]) {
-        self.found.calls.insert((caller, callee));
+        let rules = self.rules.clone().along(path).within(Some(caller));
+        let yields = self.catalog.routine(callee).is_some_and(|own| {
+            !rules.may_take_call(callee, own.inputs().map(|input| input.ty.pg_type()))
+                && (rules.is_newer_than_body(own) || own.operator.is_some() || has_built_in_name(&own.name))
+        });
+
+        self.found.calls.insert((caller, callee), yields);
         self.pending.push((callee, path.to_vec()));
     }
 

@@ -88,12 +88,12 @@ impl Context {
 }
 
 impl Catalog {
-    /// Whether an unqualified name skips a user's relation in this schema, because a system table has that name. `author`
-    /// owns the routine whose body has the name.
+    /// Whether an unqualified name skips a user's relation in this schema, because a system table has that name. The name
+    /// may be in the body of a routine.
     pub fn yields_to_system_table(
         &self,
         session: &SessionBase,
-        author: Option<u32>,
+        routine_id: Option<u32>,
         schema_id: u32,
         name: &str,
     ) -> bool {
@@ -105,7 +105,7 @@ impl Catalog {
         let listed = session.search_path.iter().map(String::as_str).filter(|schema| *schema == "information_schema");
         let system = listed.chain(["pg_catalog"]).find_map(|schema| layout::table(schema, name));
         system.filter(|table| table.extension().is_none_or(is_installed)).is_some_and(|table| {
-            !self.may_hide_relation(&self.name_rules(session).written_by(author), schema_id, name, table.schema)
+            !self.may_hide_relation(&self.name_rules(session).within(routine_id), schema_id, name, table.schema)
         })
     }
 }
