@@ -128,7 +128,7 @@ impl Routines {
     pub(crate) async fn invoke(&self, invocation: Invocation, users: &Users) -> Result<KeptRows, SqlError> {
         let run_as = RunAs::required_by(users);
         if let Invocation::Routine(call, args) = &invocation
-            && call.index_owner.is_none()
+            && !call.is_for_index
         {
             let local = self.local.lock().take_if(|local| run_as.iter().all(|own| own.is_in_effect(local.users())));
             if let Some(mut local) = local {

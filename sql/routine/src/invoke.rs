@@ -204,7 +204,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
                 let role = host.state().session.user().id;
-                (call.routine.clone(), if call.index_owner.is_some() { Usage::Index { role } } else { Usage::Call })
+                (call.routine.clone(), if call.is_for_index { Usage::Index { role } } else { Usage::Call })
             }
             Invocation::Trigger(call) => {
                 let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");

@@ -112,7 +112,7 @@ pub(super) fn stored_view(
 }
 
 /// Makes the calls in an index expression run with its stored settings. A function's own SET clauses take precedence.
-pub(super) fn attach_settings(catalog: &Catalog, expr: &mut Expr, column: &ColumnDescriptor, owner: u32) {
+pub(super) fn attach_settings(catalog: &Catalog, expr: &mut Expr, column: &ColumnDescriptor) {
     let stored = settings_of(catalog, column);
     let mut pending = vec![expr];
     while let Some(Expr { op, args, .. }) = pending.pop() {
@@ -122,7 +122,7 @@ pub(super) fn attach_settings(catalog: &Catalog, expr: &mut Expr, column: &Colum
                 routine: Arc::new(RoutineDescriptor { settings, ..RoutineDescriptor::clone(&call.routine) }),
                 types: call.types.clone(),
                 result: call.result.clone(),
-                index_owner: Some(owner),
+                is_for_index: true,
                 is_rechecked: false,
                 definition_of: None,
                 is_in_select_list: false,

@@ -480,7 +480,7 @@ impl RoutineCall {
             routine,
             types,
             result,
-            index_owner: None,
+            is_for_index: false,
             is_rechecked: false,
             definition_of: None,
             is_in_select_list: false,

@@ -125,7 +125,7 @@ impl Binder<'_> {
             value = self.virtual_column(table, &item, column, &view, false)?;
         }
 
-        attach_settings(self.context.catalog, &mut value, column, table.owner);
+        attach_settings(self.context.catalog, &mut value, column);
         Ok(value)
     }
 

@@ -140,8 +140,8 @@ pub struct RoutineCall {
     pub types: Vec<Type>,
     /// That of its value, or of each of them.
     pub result: Type,
-    /// If the call computes index entries, the owner of the table.
-    pub index_owner: Option<u32>,
+    /// Whether the call computes index entries.
+    pub is_for_index: bool,
     /// Whether it is part of a policy that [`Effect::CurrentPolicy`] tests again.
     pub is_rechecked: bool,
     /// The relation whose definition has the call, unless the routine is immutable.
