@@ -48,6 +48,8 @@ enum Command {
     Regress(jepsen_suite::regress::RegressArguments),
     /// Run PostgreSQL's isolation specs on three nodes and on PostgreSQL, and print how many permutations agree.
     Specs(jepsen_suite::specs::SpecsArguments),
+    /// Compare the privileges that each statement needs with those that it needs in PostgreSQL.
+    Privileges(jepsen_suite::privileges::PrivilegesArguments),
     /// Send mutated input to the parsers of a fresh node, and report panics, hangs and excess memory.
     Fuzz(jepsen_fuzz::FuzzArguments),
     /// Call every built-in function, operator, cast and aggregate with large arguments under a memory cap.
@@ -157,6 +159,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Copies(arguments) => jepsen_suite::copies::run(&arguments).await,
         Command::Regress(arguments) => jepsen_suite::regress::run(&arguments).await,
         Command::Specs(arguments) => jepsen_suite::specs::run(&arguments).await,
+        Command::Privileges(arguments) => jepsen_suite::privileges::run(&arguments).await,
         Command::Control(arguments) => control::run(&arguments).await,
         Command::Fuzz(arguments) => jepsen_fuzz::fuzz(&arguments).await,
         Command::Sweep(arguments) => jepsen_fuzz::sweep(&arguments).await,

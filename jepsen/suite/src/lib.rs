@@ -27,6 +27,7 @@ mod losses;
 mod memory;
 pub mod mixtures;
 mod notifications;
+pub mod privileges;
 mod rebalance;
 mod recovery;
 pub mod regress;
