@@ -36,6 +36,7 @@ const GATED_BY_6: &[&str] = &[
     "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
     "GRANT SET ON PARAMETER session_replication_role TO pg_monitor",
     "ALTER ROLE ALL SET app.upgraded = on",
+    "GRANT pg_checkpoint TO root",
     "BACKUP TABLE s1.items INTO 'nodelocal://1/proven' WITH verify_restore",
     "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
      CREATE VIEW any_equal AS SELECT 1 === ANY (ARRAY[1])",

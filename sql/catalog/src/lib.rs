@@ -101,9 +101,10 @@ pub use descriptor::{
     ViewDefinition,
 };
 pub use descriptor::{
-    Acl, AclItem, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing, Membership, ObjectKind,
-    PUBLIC, PolicyDescriptor, Privileges, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity,
-    SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
+    Acl, AclItem, CHECKPOINT_OID, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing,
+    MONITOR_OID, Membership, ObjectKind, PUBLIC, PolicyDescriptor, Privileges, READ_ALL_DATA_OID,
+    READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity, SUPERUSER_OID,
+    Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
 pub use descriptor::{BuiltIn, BuiltInAcls};
 pub use descriptor::{

@@ -95,6 +95,11 @@ impl Settings {
         self.changed.get(name).map(String::as_str)
     }
 
+    /// Whether to make those of PostgreSQL's privilege checks that protect no other role. Released programs may fail them.
+    pub fn has_strict_privileges(&self) -> bool {
+        self.changed("strict_privileges") == Some("on")
+    }
+
     /// The names and values of all settings that differ from their defaults.
     pub fn all_changed(&self) -> impl Iterator<Item = (&str, &str)> {
         self.changed.iter().map(|(name, value)| (name.as_str(), value.as_str()))

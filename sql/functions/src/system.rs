@@ -184,12 +184,13 @@ fn settings(r: &mut Registry) {
     })
     .stable();
     r.strict("current_setting", &[Text], Text, |call, a| {
+        call.context.catalog.require_to_show(call.context.session, text(&a[0]))?;
         call.context.session.settings.show(text(&a[0])).and_then(name)
     })
     .stable();
     r.strict("current_setting", &[Text, Bool], Text, |call, a| match call.context.session.settings.show(text(&a[0])) {
         Err(_) if a[1] == Datum::Bool(true) => Ok(Datum::Null),
-        shown => shown.and_then(name),
+        shown => call.context.catalog.require_to_show(call.context.session, text(&a[0])).and(shown).and_then(name),
     })
     .stable();
     r.strict("set_config", &[Text, Text, Bool], Text, |call, a| {

@@ -202,7 +202,9 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 return Ok(rows);
             }
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
-                catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
+                if !call.is_authorized {
+                    catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
+                }
                 let role = host.state().session.user().id;
                 (call.routine.clone(), if call.is_for_index { Usage::Index { role } } else { Usage::Call })
             }
@@ -294,6 +296,12 @@ async fn run_body<H: Host>(
 
 /// Applies a routine's SECURITY DEFINER and SET clauses.
 fn enter_routine<H: Host>(host: &mut H, routine: &RoutineDescriptor) -> Result<H::SavedSettings, SqlError> {
+    if !routine.is_security_definer && host.state().session.settings.has_strict_privileges() {
+        for (name, value) in &routine.settings {
+            host.context().catalog.check_setting(host.state().session, name, value)?;
+        }
+    }
+
     let role = routine.is_security_definer.then(|| host.context().catalog.user_of(routine.owner)).transpose()?;
     host.enter(RunAs { role, ..RunAs::with_settings(&routine.settings) }, Some(routine.id))
 }

@@ -2,13 +2,18 @@
 
 use std::sync::Arc;
 
+use sql_bind::dml::BoundStatement;
 use sql_bind::tree::RoutineCall;
+use sql_bind::{Binder, Variables};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Language, RoutineDescriptor};
 use sql_context::SessionBase;
+use sql_error::stack::contained;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
+use sql_parser::{Statement, StatementKind};
 use sql_types::{CastContext, Field, PgType, Type, cast_context};
+use sqlparser::ast;
 
 use crate::body::Body;
 use crate::host::Host;
@@ -39,7 +44,9 @@ pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) 
         frame.definition = call.routine.resolved_statements().get(index);
         columns = match statements::plan_static(host, &body, index, &frame).await {
             // The callers may have privileges that the creator lacks.
-            Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => return Ok(()),
+            Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => {
+                return require_schema_usage(&context, &body.statements[index], &frame.variables());
+            }
             // Planning has folded a division by zero, which should fail only in a call.
             Err(error) if error.code == "22012" => return Ok(()),
             plan => plan?.columns.clone(),
@@ -57,6 +64,24 @@ pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) 
 
     let actual = fields.iter().map(|field| field.ty.base.to_string()).collect::<Vec<_>>().join(", ");
     Err(return_type_mismatch(&context, &call, &format!("Final statement returns {actual}.")))
+}
+
+/// Requires USAGE on the schemas that a statement names, and no other privilege.
+fn require_schema_usage(context: &Context, statement: &Statement, variables: &Variables) -> Result<(), SqlError> {
+    let context = FunctionContext { catalog: &context.catalog, session: &context.session };
+    let bound = contained(statement.levels(), || {
+        let mut binder = Binder::of_statement(context, statement, &[]).unchecked().with_variables(Some(variables));
+        match &**statement.kind {
+            StatementKind::Sql(ast::Statement::Query(query)) => binder.query(query).map(drop),
+            StatementKind::Dml(dml) => BoundStatement::bind(dml, &mut binder).map(drop),
+            _ => Ok(()),
+        }
+    });
+
+    match bound {
+        Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => Err(error.without_position()),
+        _ => Ok(()),
+    }
 }
 
 /// Checks that a body means the same to the client as to the server, which always parses it with standard strings.

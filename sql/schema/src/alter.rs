@@ -48,7 +48,7 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::index::{add_index, rename_index};
 use crate::index_definition::IndexDefinition;
 use crate::names::resolve;
-use crate::ownership::{new_owner, put_with_owner};
+use crate::ownership::{is_role, new_owner, put_with_owner};
 use crate::plan::RowMapping;
 use crate::reshape::has_users_to_update;
 use crate::sequence::alter_sequence;
@@ -310,6 +310,7 @@ async fn alter_once(
         Operation::RenameTable { table_name: RenameTableNameKind::As(name) | RenameTableNameKind::To(name) } => {
             rename_table(ddl, &table, name_parts(name)?.pop().unwrap_or_default()).await
         }
+        Operation::OwnerTo { new_owner } if is_role(ddl, new_owner, table.owner) => Ok(table),
         Operation::OwnerTo { new_owner } => set_owner(ddl, &table, new_owner).await,
         Operation::SetOptionsParens { options } => {
             let target = if table.is_plain_view() { Target::View } else { Target::Table };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sql_bind::{Binder, name_parts, routine_type};
 use sql_catalog::pg_catalog::FunctionEntry;
-use sql_catalog::{Extension, FIRST_USER_ID, Privileges};
+use sql_catalog::{BuiltIn, Extension, FIRST_USER_ID, Privileges};
 use sql_error::{SqlError, code};
 use sql_parser::{Attribute, AttributeValue};
 use sql_types::PgType;
@@ -109,12 +109,21 @@ pub(crate) fn functions_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Ve
 
 /// Checks that the current user can call a function.
 pub(crate) fn require_callable(ddl: &Ddl<'_>, function: &FunctionEntry) -> Result<(), SqlError> {
-    if function.id < FIRST_USER_ID && !Binder::can_call(function) {
-        return Err(unusable(&function.name));
+    check_implemented(function)?;
+    require_execute(ddl, function.id)
+}
+
+pub(crate) fn check_implemented(function: &FunctionEntry) -> Result<(), SqlError> {
+    if function.id < FIRST_USER_ID && !Binder::can_call(function) { Err(unusable(&function.name)) } else { Ok(()) }
+}
+
+/// Requires EXECUTE on a built-in or user-defined function.
+pub(crate) fn require_execute(ddl: &Ddl<'_>, id: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    match catalog.routine(id) {
+        Some(routine) => ddl.roles().require(routine.securable(), Privileges::EXECUTE),
+        None => catalog.require_on_built_in(&ddl.roles(), &BuiltIn::Function(id), Privileges::EXECUTE),
     }
-    ddl.catalog()
-        .routine(function.id)
-        .map_or(Ok(()), |routine| ddl.roles().require(routine.securable(), Privileges::EXECUTE))
 }
 
 pub(crate) fn missing_function(ddl: &Ddl<'_>, name: &ObjectName, inputs: &[PgType]) -> SqlError {

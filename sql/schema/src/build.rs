@@ -46,6 +46,8 @@ pub(crate) struct TableBuilder<'a> {
     pub foreign_keys: Vec<ForeignKeyConstraint>,
     /// To be reported when the table is written.
     pub notices: Vec<String>,
+    /// Whether a new index or sequence needs CREATE on the schema.
+    pub requires_create: bool,
     context: Context,
     pub statement: &'a Statement,
     manager: Arc<CatalogManager>,
@@ -66,6 +68,7 @@ pub(crate) fn table_builder<'a>(
         sequences: Vec::new(),
         foreign_keys: Vec::new(),
         notices: Vec::new(),
+        requires_create: true,
         context: ddl.context(),
         statement,
         manager: ddl.node.manager.clone(),
@@ -360,7 +363,9 @@ impl TableBuilder<'_> {
 
     /// Reserves a name for a new index or sequence: the given one, or else `table_columns_label`.
     fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
-        crate::names::require_create(&self.context, self.table.schema_id)?;
+        if self.requires_create {
+            crate::names::require_create(&self.context, self.table.schema_id)?;
+        }
 
         let is_free = |name: &String| {
             self.context.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name)

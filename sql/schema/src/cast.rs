@@ -6,12 +6,11 @@ use sql_catalog::{Catalog, Descriptor, OperatorDefinition, RoutineDescriptor, Ro
 use sql_error::{SqlError, code};
 use sql_parser::{RoutineName, TypeSyntax};
 use sql_types::{CastContext, PgType, cast_context};
-use sqlparser::ast::{Ident, ObjectName};
 
-use crate::attributes::{functions_named, missing_function, require_callable};
+use crate::attributes::{check_implemented, functions_named, missing_function};
 use crate::context::{CommandTag, Ddl, done};
 use crate::dependents::drop_descriptors;
-use crate::routine::{new_internal_routine, parameters_of, routine_named, store_routine, unnamed_input};
+use crate::routine::{blank_routine, parameters_of, routine_named, store_routine, unnamed_input};
 
 const CASTS: Feature = Feature::catalog_v5("CREATE CAST");
 
@@ -36,8 +35,8 @@ pub(crate) async fn create_cast(
         Some(_) => CastContext::Assignment,
         None => CastContext::Explicit,
     });
-    let name = stored_name(&ddl.catalog(), types, function);
-    let mut routine = new_internal_routine(ddl, &name).await?;
+    let schema_id = storing_schema(ddl, types, function)?;
+    let mut routine = blank_routine(ddl, schema_id, OperatorDefinition::CAST_SYMBOL.to_owned());
     routine.parameters = types.map(unnamed_input).into();
     routine.result = RoutineType::of(types[1]);
     routine.operator =
@@ -101,7 +100,7 @@ fn find_function(ddl: &mut Ddl<'_>, named: &RoutineName, [source, target]: [PgTy
     let inputs = Vec::from_iter(parameters.iter().filter(|one| one.mode.is_input()).map(|one| one.ty.pg_type()));
     let function = functions_named(ddl, &named.name)?.into_iter().find(|function| function.inputs == inputs);
     let function = function.ok_or_else(|| missing_function(ddl, &named.name, &inputs))?;
-    require_callable(ddl, &function)?;
+    check_implemented(&function)?;
 
     let fits = |from: PgType, to: PgType| {
         let base = base_type(ddl, from);
@@ -164,11 +163,20 @@ fn base_type(ddl: &Ddl<'_>, declared: PgType) -> PgType {
     ddl.catalog().type_of(RoutineType::of(declared)).map_or(declared, |ty| ty.base)
 }
 
-fn stored_name(catalog: &Catalog, types: [PgType; 2], function: Option<u32>) -> ObjectName {
-    let neighbor = types.into_iter().find_map(|ty| definer(catalog, ty)).or_else(|| catalog.descriptor(function?));
-    let schema = neighbor.and_then(|object| catalog.schema_by_id(object.schema_id()?));
-    let parts = [schema.map_or("public", |schema| &schema.name), OperatorDefinition::CAST_SYMBOL];
-    Vec::from(parts.map(|part| Ident::with_quote('"', part))).into()
+/// A cast has no name, so it needs no privilege on this schema.
+fn storing_schema(ddl: &Ddl<'_>, types: [PgType; 2], function: Option<u32>) -> Result<u32, SqlError> {
+    let catalog = ddl.catalog();
+    let neighbor = types.into_iter().find_map(|ty| definer(&catalog, ty)).or_else(|| catalog.descriptor(function?));
+    match neighbor.and_then(|object| object.schema_id()) {
+        Some(id)
+            if catalog.is_temporary(id)
+                && catalog.schema_by_id(id).is_some_and(|schema| schema.name != ddl.view().temporary_schema) =>
+        {
+            Err(SqlError::unsupported("a cast on a temporary object of another session"))
+        }
+        Some(id) => Ok(id),
+        None => Ok(crate::schema::schema_named(ddl, "public")?.id),
+    }
 }
 
 fn describe(ddl: &Ddl<'_>, types: [PgType; 2]) -> String {

@@ -123,6 +123,11 @@ impl<'a> Ddl<'a> {
         self.catalog().children(id).filter(|child| child.is_partition()).map(|child| child.id).collect()
     }
 
+    /// The roles for the checks that only `strict_privileges` turns on.
+    pub(crate) fn strict_roles(&self) -> EnabledRoles {
+        if self.host.settings().settings.has_strict_privileges() { self.roles() } else { EnabledRoles::unchecked() }
+    }
+
     /// The roles whose privileges the statement has.
     pub(crate) fn roles(&self) -> EnabledRoles {
         self.catalog().enabled_in(self.host.settings())

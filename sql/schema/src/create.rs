@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::{find_relation, find_table, name_parts};
-use sql_catalog::{Descriptor, LockMode, OnCommit, Table, TableDescriptor};
+use sql_catalog::{Descriptor, LockMode, OnCommit, Privileges, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::{BoundClause, NewRelation, PartitionByClause, Statement, StatementKind, TableBase, TableElement};
 use sql_types::{Datum, Type};
@@ -14,7 +14,7 @@ use crate::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::context::{CommandTag, Ddl, done};
 use crate::foreign_key::put_foreign_key;
 use crate::inheritance::{check_parent, check_persistence, invalid_object};
-use crate::names::exists_already;
+use crate::names::{exists_already, target_schema};
 use crate::partition_bound;
 use crate::row_id::set_row_id_key;
 use crate::storage_parameters::{self, Target};
@@ -38,7 +38,11 @@ pub(crate) async fn create_table(
         Some(TableBase::PartitionOf(name, bound)) => {
             Box::pin(set_bound(ddl, statement, &mut blank, name, bound)).await?
         }
-        Some(TableBase::OfType(name)) => blank.of_type = Some(crate::user_type::type_of_table(ddl, name).await?.id),
+        Some(TableBase::OfType(name)) => {
+            let ty = crate::user_type::type_of_table(ddl, name).await?;
+            ddl.roles().require(ty.securable(), Privileges::USAGE)?;
+            blank.of_type = Some(ty.id);
+        }
     }
     let parents = Vec::from_iter(blank.parents.iter().filter_map(|id| ddl.table_by_id(*id)));
     let narrowed =
@@ -52,6 +56,11 @@ pub(crate) async fn create_table(
         builder.merge_parents(&parents, elements).await?;
     }
     partition_by.iter().try_for_each(|clause| builder.set_partition_key(clause))?;
+
+    // PostgreSQL adds indexes and sequences by separate statements, which look the table up by name.
+    if builder.table.has_primary_key || !builder.table.indexes.is_empty() || !builder.sequences.is_empty() {
+        ddl.catalog().require_schema_usage(&ddl.strict_roles(), blank.schema_id)?;
+    }
 
     let commits_next = ddl.host.may_run_jobs() && matches!(**statement.kind, StatementKind::Table(_));
     write_new_table(ddl, builder, commits_next).await?;
@@ -105,12 +114,12 @@ pub(crate) async fn create_table_as(
     query: &sql_parser::dml::Preparable,
     params: Option<&Arc<[Datum]>>,
 ) -> Result<CommandTag, SqlError> {
-    let Some(blank) = begin_relation(ddl, new, new.is_temporary, false).await? else {
+    let Some(blank) = begin_from_query(ddl, new, new.is_temporary).await? else {
         return done("CREATE TABLE AS");
     };
 
     let query = statement.inner(query.clone());
-    let columns = ddl.host.plan_source(&query).await?;
+    let columns = ddl.host.plan_source(&query, params.is_some()).await?;
     let mut builder = table_builder(ddl, &blank, statement);
     add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
     new.locality.iter().try_for_each(|clause| builder.set_locality(clause))?;
@@ -140,6 +149,27 @@ pub fn name_to_create(ddl: &mut Ddl<'_>, new: &NewRelation) -> Result<Option<Str
             Ok(None)
         }
         Some(_) => Err(exists_already(&name)),
+    }
+}
+
+/// As [`begin_relation`], for a relation that a query fills. Skipping such a one needs no privilege.
+pub(crate) async fn begin_from_query(
+    ddl: &mut Ddl<'_>,
+    new: &NewRelation,
+    is_temporary: bool,
+) -> Result<Option<TableDescriptor>, SqlError> {
+    let denied = match begin_relation(ddl, new, is_temporary, false).await {
+        Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE && new.if_not_exists && !is_temporary => error,
+        begun => return begun,
+    };
+
+    let catalog = ddl.catalog();
+    match target_schema(&catalog, &ddl.view(), &new.name) {
+        Ok((schema, name)) if catalog.relation(schema.id, &name).is_some() => {
+            ddl.notice(format!("relation \"{name}\" already exists, skipping"));
+            Ok(None)
+        }
+        _ => Err(denied),
     }
 }
 

@@ -14,7 +14,7 @@ use crate::attributes::parse_flag;
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::dependents::delete;
-use crate::ownership::{objects_in, own_role, put_with_owner};
+use crate::ownership::{is_role, objects_in, own_role, put_with_owner};
 use crate::region::database::create_regions;
 use crate::role::has_attribute;
 use crate::schema::{database_named, database_to_change};
@@ -44,6 +44,10 @@ pub(crate) async fn create_database(
             ("template", name) => template_name = Some(name),
             (option @ ("connection_limit" | "is_template" | "allow_connections"), value) => {
                 set_option(ddl, &mut configured, option, Some(&value))?;
+            }
+            (option @ "tablespace", value) => {
+                check_database_option(option, &value)?;
+                ddl.strict_roles().require_superuser("choose a tablespace")?;
             }
             (option, value) => check_database_option(option, &value)?,
         }
@@ -91,6 +95,11 @@ pub(crate) async fn set_database_owner(
     name: &ast::Ident,
     owner: &ast::Owner,
 ) -> Result<CommandTag, SqlError> {
+    ddl.begin_ddl_of(CatalogPart::Databases).await?;
+    if is_role(ddl, owner, database_named(ddl, &normalize(name))?.owner) {
+        return done("ALTER DATABASE");
+    }
+
     let (database, owner) = (database_to_change(ddl, name).await?, own_role(ddl, owner)?);
     if !has_attribute(ddl, |role| role.creates_databases) {
         return Err(SqlError::denied("permission denied to change owner of database"));

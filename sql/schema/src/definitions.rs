@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_bind::dml::default_of;
+use sql_bind::tree::Op;
 use sql_bind::{Binder, Clause, Site};
 use sql_catalog::definition::{Definition, Reference, StoredDefinition};
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor, TablePart, TypeDescriptor};
+use sql_catalog::{
+    Acl, Catalog, ColumnDescriptor, Descriptor, Privileges, Table, TableDescriptor, TablePart, TypeDescriptor,
+};
 use sql_context::ObjectClass;
 use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
@@ -42,7 +45,32 @@ pub(crate) fn resolve_expression(
     expr: &Expr,
     site: Site<'_>,
 ) -> Result<Definition, SqlError> {
-    resolver(context, statement).resolve_expression(expr, site).map(|(definition, _)| definition)
+    let (definition, bound) = resolver(context, statement).resolve_expression(expr, site)?;
+
+    // PostgreSQL evaluates these calls when it tests the expression for immutability.
+    let mut constant_calls = Vec::new();
+    if matches!(site, Site::Generated(..)) {
+        bound.walk(&mut |part| match &part.op {
+            Op::Routine(call) if part.columns().is_empty() => constant_calls.push(call.routine.clone()),
+            _ => {}
+        });
+    }
+    for routine in constant_calls {
+        context.roles().require(routine.securable(), Privileges::EXECUTE)?;
+    }
+    Ok(definition)
+}
+
+/// Requires EXECUTE on the user-defined functions of a constraint that is about to be validated, even on no rows.
+pub(crate) fn require_execute(context: &Context, expression: &StoredDefinition) -> Result<(), SqlError> {
+    for reference in expression.resolved().into_iter().flat_map(|tree| tree.references()) {
+        let Reference::Routine(id) = reference else { continue };
+        let operator = context.catalog.routine(id).and_then(|routine| routine.operator.as_ref());
+        if let Some(function) = context.catalog.routine(operator.map_or(id, |operator| operator.function)) {
+            context.roles().require(function.securable(), Privileges::EXECUTE)?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether an expression uses the whole row of its table.

@@ -11,7 +11,7 @@ use sqlparser::ast::Ident;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::dependents::drop_descriptors;
-use crate::names::place;
+use crate::names::target_schema;
 use crate::ownership::require_on_database;
 use crate::schema::new_schema;
 
@@ -51,11 +51,13 @@ pub(crate) async fn create_extension(
     if schema.is_some_and(|schema| normalize(schema) == "pg_catalog") {
         return Err(SqlError::unsupported("an extension in pg_catalog"));
     }
-    let (schema_id, name) = place(
+    // CREATE on the database suffices.
+    let (target, name) = target_schema(
         &catalog,
         &view,
         &Vec::from_iter(schema.cloned().into_iter().chain([Ident::with_quote('"', name)])).into(),
     )?;
+    let schema_id = target.id;
     check_names_are_free(&catalog, extension, schema_id)?;
 
     let mut required = Vec::new();
@@ -109,6 +111,7 @@ pub(crate) async fn move_extension(ddl: &mut Ddl<'_>, name: &Ident, schema: &Ide
 
     let schema_id = new_schema(ddl, schema, extension.schema_id)?;
     if schema_id != extension.schema_id {
+        ddl.strict_roles().require_superuser("move the objects of an extension")?;
         if !extension.members.is_empty() {
             return Err(SqlError::unsupported(format!("moving the extension \"{}\"", extension.name)));
         }

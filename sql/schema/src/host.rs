@@ -143,7 +143,11 @@ pub trait Host: Send + Sync {
     fn check_body(&mut self, routine: Arc<RoutineDescriptor>) -> BoxFuture<'_, Result<(), SqlError>>;
 
     /// Plans the query of CREATE TABLE AS. Returns the names and types of its columns.
-    fn plan_source<'a>(&'a mut self, query: &'a Statement) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>>;
+    fn plan_source<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        with_data: bool,
+    ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>>;
 
     /// Inserts the rows of the query given to [`Host::plan_source`]. Returns their number.
     fn insert_source<'a>(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{Privileges, RelationRef, Table};
+use sql_catalog::{RelationRef, Table};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::ddl::CreateIndex;
@@ -13,7 +13,7 @@ use crate::build::table_builder;
 use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
 use crate::index_definition::{IndexDefinition, check_class_schemas};
-use crate::names::{exists_already, resolve};
+use crate::names::{exists_already, require_create, resolve};
 use crate::plan::RowMapping;
 
 pub(crate) async fn create_index(
@@ -26,9 +26,7 @@ pub(crate) async fn create_index(
     let change = Change::begin_as_owner(ddl, table_id, Online::of_index_statement(create.concurrently)).await?;
 
     let (catalog, table) = (ddl.catalog(), &change.source);
-    if let Some(schema) = catalog.schema_by_id(table.schema_id).filter(|schema| !catalog.is_temporary(schema.id)) {
-        ddl.roles().require(schema.securable(), Privileges::CREATE)?;
-    }
+    require_create(&ddl.context(), table.schema_id)?;
     if create.concurrently && table.is_partitioned() {
         let message = format!("cannot create index on partitioned table \"{}\" concurrently", table.name);
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
@@ -82,6 +80,7 @@ pub(crate) async fn rename_index(
         return Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{full}\" does not exist")));
     };
     let table = ddl.table_to_change_by_id(table).await?;
+    require_create(&ddl.context(), table.schema_id)?;
     if catalog.relation(table.schema_id, &new_name).is_some() {
         return Err(exists_already(&new_name));
     }

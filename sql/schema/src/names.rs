@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Catalog, IndexDescriptor, Privileges, RelationRef, Table, pg_catalog};
+use sql_catalog::{Catalog, IndexDescriptor, Privileges, RelationRef, SchemaDescriptor, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_context::names::{generated_name, is_temporary_schema};
 use sql_error::{SqlError, code};
@@ -11,6 +11,17 @@ use sqlparser::ast;
 
 /// The schema and name of a new permanent object. Requires CREATE on the schema.
 pub(crate) fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectName) -> Result<(u32, String), SqlError> {
+    let (schema, own) = target_schema(catalog, view, name)?;
+    catalog.enabled_in(view).require(schema.securable(), Privileges::CREATE)?;
+    Ok((schema.id, own))
+}
+
+/// As [`place`], without the privilege.
+pub(crate) fn target_schema<'c>(
+    catalog: &'c Catalog,
+    view: &SessionView,
+    name: &ast::ObjectName,
+) -> Result<(&'c SchemaDescriptor, String), SqlError> {
     let mut parts = name_parts(name)?;
     catalog.check_database_qualifier(view.database_id, &parts)?;
     let own = parts.pop().unwrap_or_default();
@@ -33,8 +44,7 @@ pub(crate) fn place(catalog: &Catalog, view: &SessionView, name: &ast::ObjectNam
             .find_map(|schema| catalog.schema(view.database_id, schema))
             .ok_or_else(|| SqlError::new(code::INVALID_SCHEMA_NAME, "no schema has been selected to create in"))?,
     };
-    catalog.enabled_in(view).require(schema.securable(), Privileges::CREATE)?;
-    Ok((schema.id, own))
+    Ok((schema.as_ref(), own))
 }
 
 /// Requires the privilege to add a name to a schema. A session always has it on its temporary schema.

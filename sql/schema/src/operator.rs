@@ -2,15 +2,17 @@
 
 use kv_types::version::Feature;
 use sql_bind::name_parts;
+use sql_catalog::pg_catalog::operators;
 use sql_catalog::{Descriptor, FIRST_USER_ID, OperatorDefinition, RoutineDescriptor};
 use sql_error::SqlError;
 use sql_parser::{Attribute, RoutineName};
 use sql_types::PgType;
 use sqlparser::ast::ObjectName;
 
-use crate::attributes::{Attributes, functions_named, missing_function, require_callable};
+use crate::attributes::{Attributes, functions_named, missing_function, require_callable, require_execute};
 use crate::context::{CommandTag, Ddl, done};
-use crate::routine::{invalid, new_internal_routine, routine_to_change, store_routine, unnamed_input};
+use crate::names::place;
+use crate::routine::{invalid, new_internal_routine, routine_schemas, routine_to_change, store_routine, unnamed_input};
 
 const OPERATORS: Feature = Feature::catalog_v5("CREATE OPERATOR");
 
@@ -40,11 +42,13 @@ pub(crate) async fn create_operator(
 
     let implies_merges =
         ["sort1", "sort2", "ltcmp", "gtcmp"].map(|obsolete| attributes.take_any(obsolete)).contains(&true);
-    let mut symbol = |key| attributes.take_name(key).and_then(|name| name_parts(name).ok()?.pop());
+    let mut partner = |key: &str, sides: [Option<PgType>; 2]| {
+        attributes.take_name(key).map(|name| partner_symbol(ddl, &routine, name, sides)).transpose()
+    };
     let operator = OperatorDefinition {
         function: function.id,
-        commutator: symbol("commutator"),
-        negator: symbol("negator"),
+        commutator: partner("commutator", [Some(right), left])?,
+        negator: partner("negator", [left, Some(right)])?,
         hashes: attributes.take_flag("hashes")?,
         merges: attributes.take_flag("merges")? || implies_merges,
         ..OperatorDefinition::default()
@@ -68,6 +72,40 @@ pub(crate) async fn alter_operator(
     let operator = routine.operator.take().expect("the name of an operator finds only operators");
     set_hints(ddl, &mut routine, *operator, &mut Attributes::new(written))?;
     ddl.put_descriptor(Descriptor::Routine(routine)).await.and(done("ALTER OPERATOR"))
+}
+
+/// The symbol of a commutator or negator with these operand types. The link shows on both operators, so the user must
+/// own the other one, or be able to create it.
+fn partner_symbol(
+    ddl: &Ddl<'_>,
+    new: &RoutineDescriptor,
+    name: &ObjectName,
+    sides: [Option<PgType>; 2],
+) -> Result<String, SqlError> {
+    let (context, roles) = (ddl.context(), ddl.roles());
+    let mut parts = name_parts(name)?;
+    let symbol = parts.pop().unwrap_or_default();
+    if roles.is_superuser {
+        return Ok(symbol);
+    }
+
+    let oids = sides.map(|side| side.map_or(0, PgType::oid));
+    if parts.last().is_none_or(|schema| schema == "pg_catalog")
+        && operators().iter().any(|built_in| built_in.symbol == symbol && built_in.sides == oids)
+    {
+        return Err(SqlError::denied(format!("must be owner of operator {symbol}")));
+    }
+
+    let fits = |operator: &RoutineDescriptor| {
+        operator.inputs().map(|input| input.ty.pg_type()).eq(sides.into_iter().flatten())
+    };
+    let schemas = routine_schemas(ddl, parts.pop())?;
+    match context.catalog.operators_named(&schemas, &symbol).into_iter().find(|other| fits(other)) {
+        Some(other) => roles.require_ownership(other.securable())?,
+        None if symbol == new.name && fits(new) => {}
+        None => _ = place(&context.catalog, &context.session, name)?,
+    }
+    Ok(symbol)
 }
 
 /// Reads the estimators, checks all hints, and stores the definition in the routine.
@@ -106,5 +144,6 @@ fn find_estimator(ddl: &mut Ddl<'_>, name: &ObjectName, arity: usize) -> Result<
     });
     let missing =
         || SqlError::new(sql_error::code::UNDEFINED_FUNCTION, format!("estimator function {name} does not exist"));
-    found.map(|function| function.id).ok_or_else(missing)
+    let id = found.ok_or_else(missing)?.id;
+    require_execute(ddl, id).map(|()| id)
 }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Acl, Catalog, Descriptor, ObjectKind, PUBLIC, Privileges, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID,
-    Securable, WRITE_SERVER_FILES_OID, revoke,
+    Acl, CHECKPOINT_OID, Catalog, Descriptor, MONITOR_OID, ObjectKind, OperatorDefinition, PUBLIC, Privileges,
+    READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID,
+    revoke,
 };
 use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
@@ -16,6 +17,8 @@ use sqlparser::ast::Owner;
 use crate::context::{CommandTag, Ddl, done};
 use crate::dependents::drop_descriptors;
 use crate::host::OwnedWork;
+
+const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint or pg_read_all_settings");
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -26,6 +29,11 @@ pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>
         Owner::CurrentRole | Owner::CurrentUser => session.user(),
     };
     catalog.role(user.id).cloned().ok_or_else(|| dropped(user.id))
+}
+
+/// Whether a role specification means this role. OWNER TO the present owner changes nothing, and so needs no rights.
+pub(crate) fn is_role(ddl: &Ddl<'_>, role: &Owner, id: u32) -> bool {
+    role_of(ddl, role).is_ok_and(|role| role.id == id)
 }
 
 /// The OIDs of roles, which may include PUBLIC.
@@ -45,13 +53,18 @@ pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
 
 /// The new owner for OWNER TO. It must be allowed to create objects in the schema.
 pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<u32, SqlError> {
-    let (id, catalog) = (own_role(ddl, owner)?, ddl.catalog());
+    let id = own_role(ddl, owner)?;
+    require_create_for(ddl, id, schema_id).map(|()| id)
+}
+
+fn require_create_for(ddl: &Ddl<'_>, id: u32, schema_id: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
     if let Some(schema) =
         catalog.schema_by_id(schema_id).filter(|_| !ddl.roles().is_superuser && !catalog.is_temporary(schema_id))
     {
         catalog.enabled_roles(id, schema.database_id).require(schema.securable(), Privileges::CREATE)?;
     }
-    Ok(id)
+    Ok(())
 }
 
 /// Requires ownership of an object or of its schema.
@@ -115,6 +128,18 @@ pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owne
         }
     }
 
+    // Checked last, because the new owner may have got the schema too. PostgreSQL exempts relations and types.
+    for object in objects.iter().filter(|object| is_owned(object, &ids) && !is_owned(object, &[new])) {
+        match object {
+            Descriptor::Schema(_) => require_on_database(ddl, Privileges::CREATE)?,
+            Descriptor::Routine(routine) if routine.name != OperatorDefinition::CAST_SYMBOL => {
+                require_create_for(ddl, new, routine.schema_id)?
+            }
+            Descriptor::Object(object) => require_create_for(ddl, new, object.schema_id)?,
+            _ => {}
+        }
+    }
+
     let catalog = ddl.catalog();
     let reassigned = ddl.host.owned_work(&ids, OwnedWork::Reassign { to: new }).await?;
     for name in reassigned {
@@ -128,8 +153,20 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
     let (owned, others): (Vec<_>, Vec<_>) =
         objects.iter().partition(|object| is_owned(object, &ids) && !matches!(object, Descriptor::Database(_)));
     drop_descriptors(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
-    for id in others.into_iter().map(Descriptor::id) {
-        if let Some(mut object) = ddl.descriptor_to_change(id).await? {
+    for found in others {
+        // An object that the user cannot change must not be locked.
+        let mut trial = found.clone();
+        ids.iter().try_for_each(|role| take_away(ddl, &mut trial, *role))?;
+        if let Some(object) = trial.securable().filter(|object| !ddl.roles().has(object.owner))
+            && object.acl.0.iter().flatten().any(|item| ids.contains(&item.grantee))
+        {
+            let message = format!("no privileges could be revoked for \"{}\"", object.name);
+            ddl.warning(SqlError::new(code::PRIVILEGE_NOT_REVOKED, message));
+        }
+
+        if trial != *found
+            && let Some(mut object) = ddl.descriptor_to_change(found.id()).await?
+        {
             ids.iter().try_for_each(|role| take_away(ddl, &mut object, *role))?;
             ddl.put_descriptor(object).await?;
         }
@@ -221,6 +258,10 @@ pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Resul
 
     if roles.contains(&READ_SERVER_FILES_OID) || roles.contains(&WRITE_SERVER_FILES_OID) {
         ddl.node.cluster.require(Feature::BACKUP)?;
+    }
+    // Older nodes ignore the built-in membership of `pg_monitor`.
+    if roles.contains(&CHECKPOINT_OID) || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID) {
+        ddl.node.cluster.require(NEW_ROLES)?;
     }
     Ok(())
 }

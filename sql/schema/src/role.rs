@@ -4,7 +4,9 @@
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
+use sql_catalog::{
+    BuiltIn, CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, Privileges, RoleDescriptor, SUPERUSER_OID,
+};
 use sql_context::settings::{Settings, names_user, shown_name};
 use sql_error::{SqlError, code};
 use sql_parser::{GrantClauses, RoleOption, SettingChange};
@@ -96,6 +98,11 @@ pub(crate) async fn alter_role(
     }
     if options.iter().any(|option| matches!(option, RoleOption::InRoles(_) | RoleOption::Members(..))) {
         return Err(SqlError::syntax("ALTER ROLE does not change memberships").hint("Use GRANT and REVOKE."));
+    }
+    for option in options {
+        if let RoleOption::Attribute(name @ ("superuser" | "replication" | "bypassrls"), _) = option {
+            ddl.strict_roles().require_superuser(&format!("change the {name} attribute"))?;
+        }
     }
     let new = with_options(ddl, &old, options)?;
     if new.id == SUPERUSER_OID && !new.is_superuser {
@@ -220,7 +227,7 @@ pub(crate) async fn grant_roles(ddl: &mut Ddl<'_>, roles: &[Owner], change: &Gra
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let own = ddl.host.settings().user().id;
     let grantor = change.grantor.as_ref().map_or(Ok(own), |role| role_of(ddl, role).map(|role| role.id))?;
-    if grantor != own {
+    if grantor != own && change.is_grant {
         ddl.roles().require_superuser("set grantor")?;
     }
     for role in roles {
@@ -337,7 +344,14 @@ pub(crate) fn change_settings(
     if name == "session_authorization" {
         return Err(SqlError::unsupported("keeping a value for session_authorization"));
     }
-    catalog.check_setting(session, &name, value.as_deref().unwrap_or("none"))?;
+    match catalog.check_setting(session, &name, value.as_deref().unwrap_or("none")) {
+        // Each session that starts with this role must be a member of it.
+        Err(error) if name == "role" && error.code == code::INSUFFICIENT_PRIVILEGE => {}
+        checked => _ = checked?,
+    }
+    if name.contains('.') && sql_context::settings::definition(&name).is_none() {
+        catalog.require_on_built_in(&ddl.strict_roles(), &BuiltIn::parameter(&name), Privileges::SET)?;
+    }
     value.iter().filter(|_| !names_user(&name)).try_for_each(|value| Settings::default().put(&name, value))?;
     let at = kept.iter().position(|(own, _)| *own == name).map_or(kept.len()..kept.len(), |at| at..at + 1);
     kept.splice(at, value.map(|value| (name, value)));

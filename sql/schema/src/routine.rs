@@ -28,9 +28,9 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
 use crate::dependents::drop_descriptors;
 use crate::names::place;
-use crate::ownership::{new_owner, put_with_owner, require_to_drop};
+use crate::ownership::{is_role, new_owner, put_with_owner, require_to_drop};
 use crate::role::change_settings;
-use crate::schema::schema_named;
+use crate::schema::{schema_named, stays_in_schema};
 use crate::temporary::place_object;
 
 /// As in PostgreSQL.
@@ -41,7 +41,11 @@ const POLYMORPHIC_TYPES: Feature = Feature::catalog_v5("a polymorphic type other
 /// A routine without parameters, result or body, in the schema that its name selects.
 pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<RoutineDescriptor, SqlError> {
     let (schema_id, name) = place_object(ddl, name, false).await?;
-    Ok(RoutineDescriptor {
+    Ok(blank_routine(ddl, schema_id, name))
+}
+
+pub(crate) fn blank_routine(ddl: &Ddl<'_>, schema_id: u32, name: String) -> RoutineDescriptor {
+    RoutineDescriptor {
         id: 0,
         schema_id,
         name,
@@ -65,7 +69,7 @@ pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -
         named_at_version: ddl.naming_version(),
         times: None,
         comment: None,
-    })
+    }
 }
 
 pub(crate) fn unnamed_input(ty: PgType) -> Parameter {
@@ -125,6 +129,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
 
     // Written before the body is checked, because the body may be recursive.
     store_routine(ddl, &mut routine, new.or_replace).await?;
+    ddl.strict_roles().require(routine.securable(), Privileges::EXECUTE)?;
     warn_if_hidden(ddl, &routine);
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
@@ -207,7 +212,7 @@ pub(crate) fn apply_options(
 }
 
 /// The schemas in which a routine's name with this qualifier is looked up.
-pub(crate) fn routine_schemas(ddl: &mut Ddl<'_>, qualifier: Option<String>) -> Result<Vec<u32>, SqlError> {
+pub(crate) fn routine_schemas(ddl: &Ddl<'_>, qualifier: Option<String>) -> Result<Vec<u32>, SqlError> {
     let context = ddl.context();
     let schemas = match qualifier {
         Some(schema) if schema == "pg_catalog" => Vec::new(),
@@ -312,13 +317,20 @@ pub(crate) async fn alter_routine(
     change: &RoutineChange,
 ) -> Result<CommandTag, SqlError> {
     ddl.begin_ddl().await?;
+    let tag = format!("ALTER {:?}", named.class).to_uppercase();
     if let Some(extension) = extension_function::altered_extension(ddl, named, change)? {
-        let tag = format!("ALTER {:?}", named.class).to_uppercase();
         return ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done(tag));
     }
 
+    let found = routine_named(ddl, named)?;
+    match change {
+        RoutineChange::SetOwner(owner) if is_role(ddl, owner, found.owner) => return done(tag),
+        RoutineChange::SetSchema(schema) if stays_in_schema(ddl, schema, found.schema_id) => return done(tag),
+        _ => {}
+    }
+
     let (mut routine, context) = (routine_to_change(ddl, named).await?, ddl.context());
-    let (tag, mut owner) = (format!("ALTER {:?}", named.class).to_uppercase(), routine.owner);
+    let mut owner = routine.owner;
     let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
     let new_name = match change {
         RoutineChange::Options(_) if routine.aggregate.is_some() => return Err(not_a_plain_function(&routine)),

@@ -7,7 +7,7 @@ use sql_parser::{AccessStatement, ObjectStatement, RoutineStatement, StatementKi
 use sqlparser::ast;
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::ownership::{own_role, put_with_owner, require_on_database};
+use crate::ownership::{is_role, own_role, put_with_owner, require_on_database};
 
 /// Returns the new schema, or `None` if it existed. The default name is the owner's.
 pub(crate) async fn create_schema(
@@ -84,7 +84,7 @@ pub(crate) async fn rename_schema(ddl: &mut Ddl<'_>, old: &ast::Ident, name: Str
 }
 
 /// The OID of the target of SET SCHEMA, for an object in the schema `old`. Requires CREATE on the target.
-pub(crate) fn new_schema(ddl: &mut Ddl<'_>, name: &ast::Ident, old: u32) -> Result<u32, SqlError> {
+pub(crate) fn new_schema(ddl: &Ddl<'_>, name: &ast::Ident, old: u32) -> Result<u32, SqlError> {
     let name = normalize(name);
     if name.starts_with("pg_temp") || ddl.catalog().is_temporary(old) {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot move objects into or out of temporary schemas"));
@@ -94,11 +94,21 @@ pub(crate) fn new_schema(ddl: &mut Ddl<'_>, name: &ast::Ident, old: u32) -> Resu
     ddl.roles().require(schema.securable(), Privileges::CREATE).map(|()| schema.id)
 }
 
+/// Whether SET SCHEMA is allowed and names the schema `old`.
+pub(crate) fn stays_in_schema(ddl: &Ddl<'_>, name: &ast::Ident, old: u32) -> bool {
+    new_schema(ddl, name, old).is_ok_and(|new| new == old)
+}
+
 pub(crate) async fn set_schema_owner(
     ddl: &mut Ddl<'_>,
     name: &ast::Ident,
     owner: &ast::Owner,
 ) -> Result<CommandTag, SqlError> {
+    ddl.begin_ddl().await?;
+    if is_role(ddl, owner, schema_named(ddl, &normalize(name))?.owner) {
+        return done("ALTER SCHEMA");
+    }
+
     let (schema, owner) = (schema_to_change(ddl, name).await?, own_role(ddl, owner)?);
     require_on_database(ddl, Privileges::CREATE)?;
     put_with_owner(ddl, Descriptor::Schema(schema), owner).await.and(done("ALTER SCHEMA"))

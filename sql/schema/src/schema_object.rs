@@ -113,6 +113,15 @@ async fn alter(
         return find_owned(ddl, class, name).map(|_| report_outdated_indexes(ddl));
     }
 
+    let found = ddl.catalog().find_object(&ddl.view(), class, &name_parts(name)?)?.clone();
+    match change {
+        ObjectChange::SetOwner(owner) if crate::ownership::is_role(ddl, owner, found.owner) => return Ok(()),
+        ObjectChange::SetSchema(schema) if crate::schema::stays_in_schema(ddl, schema, found.schema_id) => {
+            return Ok(());
+        }
+        _ => {}
+    }
+
     let old = object_to_change(ddl, class, name).await?;
     let mut new = old.clone();
     match change {

@@ -77,6 +77,7 @@ pub(crate) async fn alter_sequence(
     };
     match change {
         SequenceChange::Clauses(clauses) => sequence = altered(ddl, sequence, clauses).await?,
+        SequenceChange::SetOwner(owner) if crate::ownership::is_role(ddl, owner, sequence.owner) => {}
         SequenceChange::SetOwner(owner) => {
             let new = new_owner(ddl, owner, sequence.schema_id)?;
             if new != sequence.owner && sequence.owned_by.is_some() {

@@ -8,8 +8,8 @@ use sql_parser::StatisticsStatement;
 use sqlparser::ast::{Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::names::place;
-use crate::ownership::role_of;
+use crate::names::{place, require_create};
+use crate::ownership::{require_to_drop, role_of};
 
 pub(crate) async fn run_statistics_statement(
     ddl: &mut Ddl<'_>,
@@ -27,26 +27,29 @@ pub(crate) async fn run_statistics_statement(
         }
         StatisticsStatement::Rename { name, new } => {
             let ((mut table, at), new) = (statistics_to_change(ddl, name).await?, normalize(new));
+            require_create(&ddl.context(), table.schema_id)?;
             check_statistics_name(ddl, table.schema_id, &new)?;
             table.statistics[at].name = new;
             ddl.put_table(table).await.and(done("ALTER STATISTICS"))
         }
         // Dumps name the owner of each.
         StatisticsStatement::SetOwner { name, owner } => {
-            let (table, _) = statistics_to_change(ddl, name).await?;
+            let (table, _) = find_statistics(ddl, name).await?;
             if role_of(ddl, owner)?.id != table.owner {
                 return Err(SqlError::unsupported("a statistics object with another owner than its table's"));
             }
-            ddl.put_table(table).await.and(done("ALTER STATISTICS"))
+            done("ALTER STATISTICS")
         }
         StatisticsStatement::Drop { if_exists, names } => {
             for name in names {
-                match statistics_to_change(ddl, name).await {
+                match find_statistics(ddl, name).await {
                     Err(error) if *if_exists && error.code == code::UNDEFINED_OBJECT => {
                         ddl.notice(format!("{}, skipping", error.message));
                     }
                     found => {
                         let (mut table, at) = found?;
+                        require_to_drop(ddl, table.securable(), table.schema_id)?;
+                        ddl.locked_table(table.id).await?;
                         table.statistics.remove(at);
                         ddl.put_table(table).await?;
                     }
@@ -85,6 +88,12 @@ pub(crate) async fn statistics_to_change(
     ddl: &mut Ddl<'_>,
     name: &ObjectName,
 ) -> Result<(TableDescriptor, usize), SqlError> {
+    let (table, at) = find_statistics(ddl, name).await?;
+    ddl.table_to_change_by_id(table.id).await?;
+    Ok((table, at))
+}
+
+async fn find_statistics(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<(TableDescriptor, usize), SqlError> {
     let parts = name_parts(name)?;
     ddl.catalog().check_database_qualifier(ddl.view().database_id, &parts)?;
     let missing =
@@ -97,7 +106,7 @@ pub(crate) async fn statistics_to_change(
     }
     ddl.catalog().require_qualifier_usage(&ddl.view(), &parts)?;
     let (table, id) = find(ddl).ok_or_else(missing)?;
-    let table = ddl.table_to_change_by_id(table).await?.descriptor().clone();
+    let table = ddl.table_by_id(table).ok_or_else(missing)?.descriptor().clone();
     let at = table.statistics.iter().position(|object| object.id == id).ok_or_else(missing)?;
     Ok((table, at))
 }

@@ -102,7 +102,8 @@ fn trigger_function(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<u32, SqlErro
         // A user's function of the same name wins: earlier releases needed it in place of the built-in one.
         (Err(_), Some(built_in)) => {
             ddl.node.cluster.require(Feature::BUILT_IN_TRIGGERS)?;
-            return Ok(built_in as u32);
+            let id = built_in as u32;
+            return crate::attributes::require_execute(ddl, id).map(|()| id);
         }
         (found, _) => found?,
     };

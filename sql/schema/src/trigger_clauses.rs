@@ -2,7 +2,7 @@
 
 use kv_types::version::Feature;
 use sql_bind::{find_relation, name_parts, normalize};
-use sql_catalog::{ConstraintTrigger, Table};
+use sql_catalog::{ConstraintTrigger, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_parser::NewTrigger;
 
@@ -60,6 +60,7 @@ pub(crate) async fn new_constraint(
 
     let catalog = ddl.catalog();
     let referenced = from.as_ref().map(|name| find_relation(&catalog, &ddl.view(), &name_parts(name)?)).transpose()?;
+    referenced.iter().try_for_each(|other| ddl.roles().require(other.securable(), Privileges::TRIGGER))?;
     if referenced
         .as_ref()
         .is_some_and(|other| catalog.is_temporary(other.schema_id) != catalog.is_temporary(table.schema_id))

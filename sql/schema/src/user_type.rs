@@ -8,9 +8,7 @@ pub(crate) mod enums;
 mod range;
 
 use sql_bind::{find_type_named, name_parts};
-use sql_catalog::{
-    Acl, Catalog, ColumnDescriptor, Descriptor, Privileges, RelationRef, TypeDefinition, TypeDescriptor,
-};
+use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, RelationRef, TypeDefinition, TypeDescriptor};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, TypeStatement};
@@ -144,7 +142,7 @@ pub(crate) async fn type_of_table(ddl: &mut Ddl<'_>, name: &ObjectName) -> Resul
     else {
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("type {named} is not a composite type")));
     };
-    ddl.roles().require(ty.securable(), Privileges::USAGE).map(|()| TypeDescriptor::clone(ty))
+    Ok(TypeDescriptor::clone(ty))
 }
 
 /// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.

@@ -16,7 +16,7 @@ use sqlparser::ast::ObjectName;
 
 use crate::build::{TableBuilder, table_builder};
 use crate::context::{CommandTag, Ddl, done};
-use crate::create::{add_columns_of_query, begin_relation, put_new_table};
+use crate::create::{add_columns_of_query, begin_from_query, begin_relation, put_new_table};
 use crate::definitions::functions;
 use crate::scan::Pages;
 use crate::storage_parameters::{self, Target};
@@ -82,7 +82,7 @@ pub(crate) async fn create_materialized_view(
     with_data: bool,
 ) -> Result<CommandTag, SqlError> {
     let without_rows = || done("CREATE MATERIALIZED VIEW");
-    let Some(blank) = begin_relation(ddl, new, false, false).await? else { return without_rows() };
+    let Some(blank) = begin_from_query(ddl, new, false).await? else { return without_rows() };
     let mut builder = view_of(ddl, statement, &blank, new, query, true)?;
     if let Some(view) = &mut builder.table.view {
         view.is_populated = with_data;

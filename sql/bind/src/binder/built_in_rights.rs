@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::{BuiltInFunction, SystemTable};
-use sql_catalog::{BuiltIn, Privileges, Table};
+use sql_catalog::{Acl, BuiltIn, Privileges, READ_ALL_DATA_OID, READ_ALL_STATS_OID, Table};
 use sql_functions::{FunctionContext, Polymorphism, choose_routine};
 use sql_types::{PgType, Type};
 
@@ -51,6 +51,10 @@ impl Binder<'_> {
 
     /// Requires EXECUTE on the built-in function that a name or an operator's symbol means for these arguments.
     pub(super) fn require_execute<'e>(&self, name: &str, args: impl IntoIterator<Item = &'e Expr>) -> Result<()> {
+        let FunctionContext { catalog, session } = self.context;
+        if name == "pg_current_logfile" && self.rights.is_checked && session.settings.has_strict_privileges() {
+            catalog.enabled_in(session).require_superuser("call pg_current_logfile")?;
+        }
         if !self.checks_functions() {
             return Ok(());
         }
@@ -102,6 +106,9 @@ impl Binder<'_> {
 
         let roles = self.roles();
         let relation = BuiltIn::Relation(table.oid);
+        if self.context.session.settings.has_strict_privileges() && !roles.has(READ_ALL_DATA_OID) {
+            self.restrict_empty_table(table, item)?;
+        }
         let Err(denied) = catalog.require_on_built_in(&roles, &relation, Privileges::SELECT) else { return Ok(()) };
 
         let mut may_read_any = false;
@@ -113,6 +120,21 @@ impl Binder<'_> {
             }
         }
         if may_read_any { Ok(()) } else { Err(denied) }
+    }
+
+    /// These have no rows here, so they are public. PostgreSQL restricts them.
+    fn restrict_empty_table(&mut self, table: &SystemTable, item: &Item) -> Result<()> {
+        let denied = BuiltIn::Relation(table.oid).securable(&Acl(None)).denied();
+        let is_about_memory = matches!(table.name, "pg_shmem_allocations" | "pg_backend_memory_contexts");
+        if table.name.starts_with("_pg_") || (is_about_memory && !self.roles().has(READ_ALL_STATS_OID)) {
+            return Err(denied);
+        }
+
+        let secret = item.columns.iter().find(|column| column.name == "subconninfo");
+        if let Some(id) = secret.and_then(|column| column.expr.as_column()) {
+            self.columns[id].refusal = Some(Arc::new(denied));
+        }
+        Ok(())
     }
 
     fn checks_functions(&self) -> bool {

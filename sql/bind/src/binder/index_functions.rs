@@ -126,6 +126,7 @@ pub(super) fn attach_settings(catalog: &Catalog, expr: &mut Expr, column: &Colum
                 is_rechecked: false,
                 definition_of: None,
                 is_in_select_list: false,
+                is_authorized: false,
             });
         }
         pending.extend(args.iter_mut());

@@ -171,7 +171,7 @@ impl Binder<'_> {
     /// Binds a subquery in FROM, or the query of a view, under the locking clause that covers it, if one does.
     pub(super) fn query_in_from(&mut self, query: &ast::Query, mode: Option<LockMode>) -> Result<(Query, Lockable)> {
         let (bound, locks) = match mode {
-            Some(mode) => level(|| self.with(query.with.as_ref(), |binder| binder.push_down(query, mode)))?,
+            Some(mode) => level(|| self.with(query, |binder| binder.push_down(query, mode)))?,
             None => (self.query(query)?, SubqueryLocks::default()),
         };
         Ok((Query { rel: bound.rel, outputs: self.resolve_outputs(bound.outputs)? }, Lockable::Subquery(locks)))

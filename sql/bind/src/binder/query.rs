@@ -57,7 +57,7 @@ impl Binder<'_> {
     /// Binds a query within the scope at hand.
     pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
         sql_context::interrupt::check()?;
-        level(|| self.with(query.with.as_ref(), |binder| binder.query_behind_with(query)))
+        level(|| self.with(query, |binder| binder.query_behind_with(query)))
     }
 
     /// Binds a query whose WITH is bound.

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{Command, EnabledRoles, Hierarchy, Privileges, Table};
+use sql_catalog::{BuiltIn, Command, EnabledRoles, Hierarchy, Privileges, Table, pg_catalog};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
@@ -55,6 +55,16 @@ impl Binder<'_> {
     pub fn unchecked(mut self) -> Self {
         self.rights.is_checked = false;
         self
+    }
+
+    /// As [`Binder::unchecked`], for a part of the statement that is discarded. Its tables are not locked.
+    pub fn without_checks<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let was_checked = std::mem::replace(&mut self.rights.is_checked, false);
+        let tables = self.tables.clone();
+        let bound = bind(self);
+        self.rights.is_checked = was_checked;
+        self.tables = tables;
+        bound
     }
 
     /// Whether the statement is bound only to be defined or looked at.
@@ -115,6 +125,24 @@ impl Binder<'_> {
                 column.origin.as_ref().filter(|_| is_forbidden).map(|(table, _)| Arc::new(table.securable().denied()));
         }
         Ok(())
+    }
+
+    /// Requires SELECT on the whole table if a client names a system column, which no column privilege covers.
+    pub(super) fn use_unlisted_column(&self, item: &Item, name: &str) -> Result<()> {
+        let is_read =
+            matches!(name, "tableoid" | "ctid" | "xmin") && self.rights.checks_names && self.recording.is_none();
+        let Some(id) = item.relation.filter(|_| is_read) else { return Ok(()) };
+
+        let catalog = self.context.catalog;
+        match catalog.table(id) {
+            None if pg_catalog::table_by_oid(id).is_some_and(|table| table.kind != 'v') => {
+                catalog.require_on_built_in(&self.roles(), &BuiltIn::Relation(id), Privileges::SELECT)
+            }
+            Some(table) if !table.is_plain_view() && table.column(name).is_none() => {
+                self.roles().require(table.securable(), Privileges::SELECT)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The columns of an expression are named.

@@ -484,6 +484,7 @@ impl RoutineCall {
             is_rechecked: false,
             definition_of: None,
             is_in_select_list: false,
+            is_authorized: false,
         })
     }
 }

@@ -214,6 +214,7 @@ impl Binder<'_> {
             }
             let tables: Vec<Output> = scope.items.iter().filter_map(|item| self.unlisted_column(item, name)).collect();
             if let Some(found) = only_column(tables.iter(), name)? {
+                scope.items.iter().try_for_each(|item| self.use_unlisted_column(item, name))?;
                 return Ok(found.expr.clone());
             }
         }
@@ -229,7 +230,7 @@ impl Binder<'_> {
         let table = item.name.as_deref().unwrap_or_default();
 
         match only_column(item.columns.iter(), name)?.cloned().or_else(|| self.unlisted_column(item, name)) {
-            Some(found) => Ok(found.expr),
+            Some(found) => self.use_unlisted_column(item, name).map(|()| found.expr),
             // An earlier release may have found the column in a nearer table of the same name.
             None if self.is_stored_text && qualifier.len() > 1 => self.qualified(&[table.to_owned()], name),
             None => fail(code::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist")),

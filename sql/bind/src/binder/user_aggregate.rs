@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::FunctionEntry;
-use sql_catalog::{AggregateMode, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
+use sql_catalog::{AggregateMode, BuiltIn, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
 use sql_error::{SqlError, code};
 use sql_functions::{AggregateFunction, Polymorphism, is_aggregate};
 use sql_types::{CastContext, Datum, PgType, Type};
@@ -17,7 +17,7 @@ use super::operator::operand;
 use super::precedence::has_built_in_name;
 use super::routine::{Argument, Candidate, choose, given};
 use super::{Binder, Result, fail, name_parts, refuse_any};
-use crate::tree::{Expr, FrameBound, RoutineCall, UserAggregate};
+use crate::tree::{Expr, FrameBound, Op, RoutineCall, UserAggregate};
 
 /// The aggregate that a call resolves to.
 pub(super) struct ChosenAggregate {
@@ -126,6 +126,33 @@ impl Binder<'_> {
         }
     }
 
+    /// Calls a support function. The aggregate's owner needs EXECUTE on it, and the current user does not.
+    fn aggregate_step(&mut self, aggregate: &RoutineDescriptor, function: u32, values: Vec<Expr>) -> Result<Expr> {
+        if !self.rights.is_checked {
+            return self.support_call(function, values);
+        }
+
+        let catalog = self.context.catalog;
+        let owner = catalog.enabled_roles(aggregate.owner, self.context.session.database_id);
+        match catalog.routine(function) {
+            Some(routine) => owner.require(routine.securable(), Privileges::EXECUTE)?,
+            None => catalog.require_on_built_in(&owner, &BuiltIn::Function(function), Privileges::EXECUTE)?,
+        }
+
+        let checked_functions = self.rights.checks_functions;
+        self.rights.checks_functions &= catalog.routine(function).is_some();
+        let step = self.support_call(function, values);
+        self.rights.checks_functions = checked_functions;
+
+        let mut step = step?;
+        if let Op::Routine(call) = &mut step.op
+            && call.routine.id == function
+        {
+            Arc::make_mut(call).is_authorized = true;
+        }
+        Ok(step)
+    }
+
     fn bind_mode(
         &mut self,
         call: &RoutineCall,
@@ -154,7 +181,7 @@ impl Binder<'_> {
         let operands =
             Vec::from_iter(std::iter::once(state.clone()).chain((1..).zip(args).map(|(at, ty)| operand(at, ty))));
         let mut step = |function: u32| {
-            let next = self.support_call(function, operands.clone())?;
+            let next = self.aggregate_step(&call.routine, function, operands.clone())?;
             self.coerce(next, state_type.base)
         };
         let transition = step(mode.transition)?;
@@ -162,7 +189,9 @@ impl Binder<'_> {
 
         let extra = args.iter().filter(|_| mode.final_extra).map(|ty| Expr::constant(Datum::Null, ty.clone()));
         let result = match mode.final_function {
-            Some(function) => self.support_call(function, std::iter::once(state).chain(extra).collect())?,
+            Some(function) => {
+                self.aggregate_step(&call.routine, function, std::iter::once(state).chain(extra).collect())?
+            }
             None => state,
         };
         Ok(UserAggregate {

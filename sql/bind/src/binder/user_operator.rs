@@ -34,6 +34,10 @@ impl Binder<'_> {
         symbol: &str,
         operands: &[&Type],
     ) -> Result<Option<Arc<RoutineDescriptor>>> {
+        if let Some(schema) = qualifier.last().filter(|_| self.rights.checks_names && self.pinned.is_none()) {
+            self.context.catalog.require_qualifier_usage(self.context.session, &[schema.as_str(), symbol])?;
+        }
+
         // Stored definitions keep the operators that they were created with.
         let is_written =
             (self.rights.checks_names || self.recording.is_some()) && self.pinned.is_none() && !self.is_within_view();

@@ -32,13 +32,15 @@ enum Rows {
     WorkTable(ColumnId, usize),
     /// It is being bound, and must not name itself here: in what way, in words.
     Forbidden(&'static str),
+    /// Reading it fails with this error.
+    Denied(SqlError),
 }
 
 impl Binder<'_> {
     /// Binds something that may name the queries of a WITH.
-    pub fn with<T>(&mut self, with: Option<&ast::With>, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let Some(with) = with else { return bind(self) };
-        self.scoped_with(|binder| binder.name_queries(with).and_then(|()| bind(binder)))
+    pub fn with<T>(&mut self, query: &ast::Query, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let Some(with) = &query.with else { return bind(self) };
+        self.scoped_with(|binder| binder.name_queries(with, query).and_then(|()| bind(binder)))
     }
 
     /// Forgets the WITH items that `bind` names when it returns.
@@ -49,9 +51,25 @@ impl Binder<'_> {
         bound
     }
 
-    fn name_queries(&mut self, with: &ast::With) -> Result<()> {
+    fn name_queries(&mut self, with: &ast::With, whole: &ast::Query) -> Result<()> {
         for cte in binding_order(&with.cte_tables, with.recursive, |cte| &cte.alias)? {
-            let query = self.cte_query(cte, with.recursive)?;
+            let depth = self.scopes.len();
+            let query = match self.cte_query(cte, with.recursive) {
+                // A query that nothing reads needs no privileges.
+                Err(error)
+                    if error.code == code::INSUFFICIENT_PRIVILEGE && !mentions(whole, &normalize(&cte.alias.name)) =>
+                {
+                    self.scopes.truncate(depth);
+                    self.without_checks(|binder| binder.cte_query(cte, with.recursive))?;
+                    self.named.push(Named {
+                        name: normalize(&cte.alias.name),
+                        columns: Vec::new(),
+                        rows: Rows::Denied(error),
+                    });
+                    continue;
+                }
+                bound => bound?,
+            };
             self.name_query(cte, query, self.has_steps && self.locks_rows.is_some())?;
         }
         Ok(())
@@ -127,6 +145,7 @@ impl Binder<'_> {
                 let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
                 return fail(code::FEATURE_NOT_SUPPORTED, message);
             }
+            Rows::Denied(error) => return Err(error.clone()),
             Rows::Forbidden(how) => return Err(misplaced(name, how)),
             &Rows::WorkTable(round, named) => {
                 columns.truncate(named);
@@ -150,7 +169,7 @@ impl Binder<'_> {
             {
                 refuse_any(&[(!is_bare(query), "ORDER BY, LIMIT or a lock in a recursive query")])?;
                 let terms = |binder: &mut Self| binder.recursive_union(cte, own, [left, right], *set_quantifier);
-                self.with(query.with.as_ref(), |binder| binder.nested(terms))
+                self.with(query, |binder| binder.nested(terms))
             }
             _ => self.refuse_traversal(&cte.alias).and_then(|()| self.resolved_query(query)),
         };

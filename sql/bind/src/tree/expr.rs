@@ -148,6 +148,8 @@ pub struct RoutineCall {
     pub definition_of: Option<u32>,
     /// It returns a set in a select list, where rows may be computed as they are needed. In FROM, all are computed first.
     pub is_in_select_list: bool,
+    /// It is a step of an aggregate, whose owner was found to have EXECUTE. The current user needs none.
+    pub is_authorized: bool,
 }
 
 impl RoutineCall {

@@ -19,7 +19,11 @@ pub const SIGNAL_BACKEND_OID: u32 = 4200;
 /// Its members see what all sessions and the cluster are at.
 pub const READ_ALL_STATS_OID: u32 = 3375;
 /// A member of that one.
-const MONITOR_OID: u32 = 3373;
+pub const MONITOR_OID: u32 = 3373;
+/// Its members see the settings that name files and libraries. It can be granted from cluster version 6.
+pub const READ_ALL_SETTINGS_OID: u32 = 3374;
+/// Its members may run CHECKPOINT, from the same version on.
+pub const CHECKPOINT_OID: u32 = 4544;
 /// Its members may read backup destinations. No descriptor mentions it before cluster version 5.
 pub const READ_SERVER_FILES_OID: u32 = 4569;
 /// Its members may write to them, from the same version on.
@@ -118,11 +122,15 @@ impl RoleDescriptor {
             (WRITE_ALL_DATA_OID, "pg_write_all_data"),
             (SIGNAL_BACKEND_OID, "pg_signal_backend"),
             (READ_ALL_STATS_OID, "pg_read_all_stats"),
+            (READ_ALL_SETTINGS_OID, "pg_read_all_settings"),
+            (CHECKPOINT_OID, "pg_checkpoint"),
             (READ_SERVER_FILES_OID, "pg_read_server_files"),
             (WRITE_SERVER_FILES_OID, "pg_write_server_files"),
         ];
         let monitor = RoleDescriptor {
-            memberships: vec![Membership { role: READ_ALL_STATS_OID, grantor: SUPERUSER_OID, is_admin: false }],
+            memberships: [READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID]
+                .map(|role| Membership { role, grantor: SUPERUSER_OID, is_admin: false })
+                .into(),
             ..RoleDescriptor::new(MONITOR_OID, "pg_monitor")
         };
         superusers.into_iter().chain(groups.map(|(id, name)| RoleDescriptor::new(id, name))).chain([monitor])

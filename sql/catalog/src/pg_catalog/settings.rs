@@ -30,6 +30,10 @@ pub fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
     );
     let settings = &context.session.settings;
     for known in sql_context::settings::definitions() {
+        if context.catalog.require_to_show(&context.session, known.name).is_err() {
+            continue;
+        }
+
         let (value, reset) = (settings.changed(known.name).unwrap_or(known.default), settings.reset_value(known.name));
         let source = match value {
             _ if value != reset => "session",

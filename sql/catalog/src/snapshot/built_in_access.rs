@@ -1,10 +1,20 @@
 //! Checks privileges on built-in objects, and finds the stored settings that a session starts with.
 
+use sql_context::SessionBase;
 use sql_error::SqlError;
 use sql_types::PgType;
 
 use super::{Catalog, EnabledRoles};
-use crate::{Acl, BuiltIn, Privileges, SUPERUSER_OID};
+use crate::{Acl, BuiltIn, MONITOR_OID, Privileges, READ_ALL_SETTINGS_OID, SUPERUSER_OID};
+
+/// The settings that only `pg_read_all_settings` sees under `strict_privileges`. They reveal nothing here.
+const HIDDEN_SETTINGS: [&str; 5] = [
+    "dynamic_library_path",
+    "extension_destdir",
+    "session_preload_libraries",
+    "shared_preload_libraries",
+    "unix_socket_directories",
+];
 
 impl Catalog {
     /// The ACL of a built-in object in a database, unless it is the initial one.
@@ -44,6 +54,27 @@ impl Catalog {
             None if self.may_on_built_in(roles, &BuiltIn::Type(ty.oid()), Privileges::USAGE) => Ok(()),
             None => Err(SqlError::denied(format!("permission denied for type {ty}"))),
         }
+    }
+
+    /// Requires the right to see a setting's value.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_to_show(&self, session: &SessionBase, name: &str) -> Result<(), SqlError> {
+        if !HIDDEN_SETTINGS.iter().any(|hidden| hidden.eq_ignore_ascii_case(name))
+            || !session.settings.has_strict_privileges()
+        {
+            return Ok(());
+        }
+
+        // A `pg_monitor` that was stored before version 6 lacks the membership.
+        let roles = self.enabled_in(session);
+        if roles.has(READ_ALL_SETTINGS_OID) || roles.has(MONITOR_OID) {
+            return Ok(());
+        }
+        Err(SqlError::denied(format!(
+            "must be superuser or have privileges of pg_read_all_settings to examine \"{name}\""
+        )))
     }
 
     /// The settings of `ALTER ROLE ALL`.

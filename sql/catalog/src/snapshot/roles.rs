@@ -121,7 +121,10 @@ impl Catalog {
     /// 42501; 22023 for a role that is not there.
     pub fn check_setting(&self, session: &SessionBase, name: &str, value: &str) -> Result<Option<User>, SqlError> {
         if !names_user(name) {
-            let known = definition(name).filter(|known| known.context.starts_with("superuser"));
+            let known = definition(name).filter(|known| {
+                known.context.starts_with("superuser")
+                    || (known.name == "plpgsql.variable_conflict" && session.settings.has_strict_privileges())
+            });
             let may_set =
                 || self.may_on_built_in(&self.enabled_in(session), &BuiltIn::parameter(name), Privileges::SET);
             return match known.filter(|_| !may_set()) {

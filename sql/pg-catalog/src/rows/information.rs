@@ -201,9 +201,9 @@ fn sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
         ],
     );
     let roles = context.roles();
-    for sequence in
-        context.sequences().filter(|sequence| roles.may(sequence.securable(), ObjectKind::Sequence.privileges()))
-    {
+    for sequence in context.sequences().filter(|sequence| {
+        roles.has(sequence.owner) || roles.may(sequence.securable(), ObjectKind::Sequence.privileges())
+    }) {
         let owner = sequence.owned_by.and_then(|(table_id, column_id)| {
             context.catalog.table(table_id).and_then(|table| table.column_by_id(column_id))
         });

@@ -6,7 +6,7 @@ use sql_bind::dml::{default_of, find_column};
 use sql_bind::{Binder, Site, find_collation, find_type, normalize};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{ColumnDescriptor, Descriptor, Table};
+use sql_catalog::{ColumnDescriptor, Descriptor, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_parser::{SequenceClauses, Statement, TableChange};
 use sql_types::numeric::precision_and_scale;
@@ -117,6 +117,13 @@ async fn check_foreign_keys(ddl: &mut Ddl<'_>, table: &Arc<Table>, mapping: &Row
         .filter(|(_, key)| key.referenced_table == table.id && is_converted(&key.referenced_columns));
 
     for (referencing, key) in outgoing.chain(incoming).collect::<Vec<_>>() {
+        // The key is validated as a new one would be.
+        if let Some(referenced) = catalog.table(key.referenced_table).filter(|_| key.parent.is_none()) {
+            let positions =
+                Vec::from_iter(key.referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)));
+            ddl.roles().require_on_columns(referenced, &positions, Privileges::REFERENCES)?;
+        }
+
         let referencing = ddl.locked_table(referencing.id).await?;
         let referenced = ddl.locked_table(key.referenced_table).await?;
         ddl.lock_with_partitions(referenced.id, ddl.lock_mode).await?;

@@ -11,6 +11,7 @@ use sqlparser::ast::ConstraintCharacteristics;
 
 use crate::build::{check_constraint_name, table_builder};
 use crate::context::Ddl;
+use crate::definitions::require_execute;
 use crate::foreign_key::put_foreign_key;
 use crate::index::add_index;
 use crate::index_definition::{IndexDefinition, deferrability};
@@ -36,6 +37,9 @@ pub(super) async fn add_constraint(
             builder.add_constraint(constraint).await?;
             builder.verify()?;
             builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
+            if let Some(added) = builder.table.checks.last().filter(|_| !not_valid) {
+                require_execute(&ddl.context(), &added.expression)?;
+            }
 
             // A child can declare a check that it has only inherited so far.
             if let Some(inherited) = inherited
@@ -166,6 +170,10 @@ pub(super) async fn validate_constraint(
     };
     if !std::mem::take(not_valid) {
         return Ok(table.clone());
+    }
+
+    if let Some(check) = table.checks.iter().find(|check| check.id == id) {
+        require_execute(&ddl.context(), &check.expression)?;
     }
     ddl.put_table(descriptor).await
 }

@@ -36,6 +36,9 @@ pub(super) fn affected_tables(
         TableChange::Sql(Operation::DropConstraint { name, .. }) => {
             table.is_partitioned() || inheritable_check(table, name).is_some()
         }
+        TableChange::Sql(Operation::ValidateConstraint { name }) => {
+            inheritable_check(table, name).is_some_and(|check| check.not_valid)
+        }
         other => is_repeated(table, other),
     };
     if !changes.iter().any(may_recurse) {

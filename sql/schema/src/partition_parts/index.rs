@@ -93,6 +93,7 @@ async fn add_copy(
     cause: Cause,
 ) -> Result<u32, SqlError> {
     let mut builder = table_builder(ddl, table, statement);
+    builder.requires_create = cause == Cause::NewIndex;
     let id = builder.add_index_like(model, index).await?;
     builder.verify()?;
 
@@ -138,12 +139,12 @@ pub(crate) async fn attach_index(
     name: &ObjectName,
     partition: &ObjectName,
 ) -> Result<CommandTag, SqlError> {
-    let (parent, above) = locked_index(ddl, name).await?;
+    let (parent, above) = locked_index(ddl, name, None).await?;
     if !parent.is_partitioned() {
         let message = format!("ALTER action ATTACH PARTITION cannot be performed on relation \"{}\"", above.name);
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message).detail("It is not a partitioned index."));
     }
-    let (table, index) = locked_index(ddl, partition).await.map_err(|error| match error.code {
+    let (table, index) = locked_index(ddl, partition, Some(parent.id)).await.map_err(|error| match error.code {
         code::WRONG_OBJECT_TYPE => SqlError::new(code::INVALID_OBJECT_DEFINITION, error.message.clone()),
         _ => error,
     })?;
@@ -155,9 +156,15 @@ pub(crate) async fn attach_index(
     done("ALTER INDEX")
 }
 
-async fn locked_index(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<(Arc<Table>, IndexDescriptor), SqlError> {
+/// Requires ownership of the index's table, unless that is a partition of `parent`.
+async fn locked_index(
+    ddl: &mut Ddl<'_>,
+    name: &ObjectName,
+    parent: Option<u32>,
+) -> Result<(Arc<Table>, IndexDescriptor), SqlError> {
     let (table, id) = ddl.find_to_change(|catalog, view| find_index(catalog, view, name)).await?;
-    let table = ddl.table_to_change_by_id(table).await?;
+    let is_partition = parent.is_some_and(|parent| ddl.partitions_of(parent).contains(&table));
+    let table = if is_partition { ddl.locked_table(table).await? } else { ddl.table_to_change_by_id(table).await? };
     let index = table.all_indexes().find(|index| index.id == id).cloned();
     Ok((table, index.ok_or_else(|| SqlError::internal("an index vanished while it was locked"))?))
 }

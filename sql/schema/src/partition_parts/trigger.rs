@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, Clause, normalize};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition};
+use sql_catalog::{Privileges, Table, TableDescriptor, TablePart, TriggerDescriptor, ViewDefinition};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_pg_catalog::Printer;
 use sqlparser::ast::Ident;
 
+use crate::attributes::require_execute;
 use crate::context::Ddl;
 use crate::trigger::part_exists;
 
@@ -21,7 +22,6 @@ pub(super) async fn clone_new(ddl: &mut Ddl<'_>, table: &Table, name: &str, repl
         return change_clones(ddl, table.id, trigger.id, remove).await;
     }
 
-    ddl.lock_with_partitions(table.id, ddl.lock_mode).await?;
     let partitions = ddl.partitions_of(table.id);
     clone_to(ddl, (table, trigger), partitions, replaces).await
 }
@@ -33,6 +33,15 @@ pub(super) async fn clone_to(
     partitions: Vec<u32>,
     replaces: bool,
 ) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let ids = Vec::from_iter(partitions.iter().flat_map(|id| catalog.ids_with_partitions(*id)));
+    let from_table = trigger.constraint.as_ref().and_then(|constraint| constraint.referenced);
+    for table in ids.iter().chain(&from_table).filter_map(|id| catalog.table(*id)) {
+        ddl.roles().require(table.securable(), Privileges::TRIGGER)?;
+    }
+    require_execute(ddl, trigger.function)?;
+    ddl.lock_tables(&ids, ddl.lock_mode).await?;
+
     let mut todo = vec![(trigger.id, partitions)];
     while let Some((above, partitions)) = todo.pop() {
         for partition in partitions {

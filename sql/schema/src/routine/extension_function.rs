@@ -32,6 +32,7 @@ pub(super) fn altered_extension(
         context.extension_function(&name, &inputs).filter(|(extension, _)| schemas.contains(&extension.schema_id));
     let Some((extension, member)) = found else { return Ok(None) };
     ddl.roles().require_ownership(extension.securable())?;
+    ddl.strict_roles().require_superuser("alter an extension's function")?;
 
     let mut extension = extension.clone();
     extension.immutable_functions.retain(|id| *id != member.oid);

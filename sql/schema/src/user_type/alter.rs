@@ -11,7 +11,7 @@ use super::domain::alter_domain;
 use super::enums::{add_label, rename_label};
 use super::{check_name_is_free, type_named, undefined_type};
 use crate::context::Ddl;
-use crate::ownership::new_owner;
+use crate::ownership::{is_role, new_owner};
 use crate::schema::new_schema;
 use crate::type_change::{Alteration, alterable_type, put_type};
 
@@ -26,7 +26,11 @@ pub(super) async fn alter_type(
     if named.is_from_extension() {
         return Err(SqlError::unsupported("altering an extension's type"));
     }
-    ddl.catalog().type_by_id(named.oid()).iter().try_for_each(|ty| ddl.roles().require_ownership(ty.securable()))?;
+    if let Some(ty) = ddl.catalog().type_by_id(named.oid())
+        && !matches!(change, TypeChange::SetOwner(owner) if is_role(ddl, owner, ty.owner))
+    {
+        ddl.roles().require_ownership(ty.securable())?;
+    }
 
     if ddl.catalog().is_region_type(named.oid()) && !matches!(change, TypeChange::SetOwner(_)) {
         return Err(crate::region_type::protected("alter", code::WRONG_OBJECT_TYPE));
@@ -49,6 +53,7 @@ pub(super) async fn alter_type(
                 check_name_is_free(&ddl.catalog(), &ty)?;
             }
         }
+        TypeChange::SetOwner(owner) if is_role(ddl, owner, ty.owner) => return Ok(()),
         TypeChange::SetOwner(owner) => {
             let new = new_owner(ddl, owner, ty.schema_id)?;
             ty.acl.change_owner(std::mem::replace(&mut ty.owner, new), new);

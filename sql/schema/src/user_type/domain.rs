@@ -18,7 +18,7 @@ use sqlparser::ast::{self, DataType, Ident, ObjectName};
 
 use super::is_pseudo_type;
 use crate::context::Ddl;
-use crate::definitions::{functions, resolve_expression};
+use crate::definitions::{functions, require_execute, resolve_expression};
 use crate::index_definition::refuse_unenforced;
 use crate::names::free_name;
 use crate::scan::Pages;
@@ -122,6 +122,7 @@ pub(super) async fn alter_domain(
 
     let context = FunctionContext { catalog: &alteration.context.catalog, session: &alteration.context.session };
     if let Some(place) = to_validate {
+        require_execute(&ddl.context(), &domain.checks[place].expression)?;
         let condition = {
             let mut binder = Binder::new(context, "", &[]);
             binder.unchecked_input(&domain.over);

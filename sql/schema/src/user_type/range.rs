@@ -105,16 +105,24 @@ fn checked_subtype(ty: PgType) -> Result<Subtype, SqlError> {
 }
 
 fn difference_function(context: &Context, name: &ObjectName, ty: PgType) -> Result<u32, SqlError> {
+    context.catalog.require_qualifier_usage(&context.session, &sql_bind::name_parts(name)?)?;
     let signature = format!("{name}({ty}, {ty})");
     let missing = || SqlError::new(code::UNDEFINED_FUNCTION, format!("function {signature} does not exist"));
     let id = context.signature_oid(&signature).ok_or_else(missing)?;
 
     let is_valid = match context.catalog.routine(id) {
         Some(routine) => {
-            context.catalog.enabled_in(&context.session).require(routine.securable(), Privileges::EXECUTE)?;
+            context.roles().require(routine.securable(), Privileges::EXECUTE)?;
             routine.result.pg_type() == PgType::Float8 && routine.volatility == RoutineVolatility::Immutable
         }
-        None => builtin::function_signature(id).is_some_and(|signature| signature.result == "double precision"),
+        None => {
+            context.catalog.require_on_built_in(
+                &context.roles(),
+                &sql_catalog::BuiltIn::Function(id),
+                Privileges::EXECUTE,
+            )?;
+            builtin::function_signature(id).is_some_and(|signature| signature.result == "double precision")
+        }
     };
     let message = format!("range subtype diff function {signature} must be immutable and return double precision");
     if is_valid { Ok(id) } else { Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message)) }

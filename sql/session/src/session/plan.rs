@@ -1,5 +1,6 @@
 //! From a statement to what executes it.
 
+mod calls;
 mod cursor;
 mod demand;
 
@@ -106,17 +107,45 @@ impl Planned {
         (given, variables): (&[Option<PgType>], Option<&Variables>),
         context: FunctionContext<'_>,
         settings_version: u64,
-        mut constants: Hold,
+        constants: Hold,
         cache: Option<&PlanCache>,
         source: Option<&[Output]>,
     ) -> Result<Self, SqlError> {
-        let (levels, catalog_version) = (statement.levels(), context.catalog.version);
-        let statistics_version = context.catalog.statistics.version();
         let cache =
             cache.filter(|_| given.is_empty() && variables.is_none() && PlanCache::may_hold(statement, context));
+        let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
+        binder.source = source_of(statement, source);
+
+        let planned = Self::bind(statement, binder, settings_version, constants, cache)?;
+        if planned.calls_routines {
+            calls::require_execute(&planned.plan, &context.catalog.enabled_in(context.session))?;
+        }
+        Ok(planned)
+    }
+
+    /// Plans a statement without privileges and policies, to learn its parameters and columns. The plan matches no
+    /// catalog version, so the statement is planned again before it runs.
+    pub(super) fn unchecked(statement: &Statement, binder: Binder<'_>, constants: Hold) -> Result<Self, SqlError> {
+        let mut planned = Self::bind(statement, binder.unchecked(), 0, constants, None)?;
+        planned.catalog_version = 0;
+        planned.tables.clear();
+        planned.row_modes.clear();
+        Ok(planned)
+    }
+
+    fn bind(
+        statement: &Statement,
+        binder: Binder<'_>,
+        settings_version: u64,
+        mut constants: Hold,
+        cache: Option<&PlanCache>,
+    ) -> Result<Self, SqlError> {
+        let context = binder.context;
+        let (levels, catalog_version) = (statement.levels(), context.catalog.version);
+        let statistics_version = context.catalog.statistics.version();
         let plan_statement = || {
-            let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
-            binder.source = source_of(statement, source);
+            // Its syntax trees may be deep, so it is dropped on this closure's stack.
+            let mut binder = binder;
             let (mut with, mut call_targets) = (WithSteps::default(), None);
             let planned = match (cache, statement.ast()) {
                 (Some(cache), Some(ast::Statement::Query(query))) => {
@@ -252,9 +281,11 @@ fn plan(
             binder.where_reached(creation.is_none(), |binder| bind_only(inner, binder)).map(|()| None)?
         }
         StatementKind::Table(_) if matches!(binder.source, Source::Pending) => None,
-        StatementKind::Table(table) if let TableStatement::CreateAs { query, .. } = &**table => {
+        StatementKind::Table(table) if let TableStatement::CreateAs { query, with_data, .. } = &**table => {
             // It does not run if the table exists, so errors in its constants wait until it does.
-            binder.where_reached(false, |binder| bind_only(query, binder)).map(|()| None)?
+            let bind = |binder: &mut Binder<'_>| binder.where_reached(false, |binder| bind_only(query, binder));
+            let bound = if *with_data { bind(binder) } else { binder.without_checks(bind) };
+            bound.map(|()| None)?
         }
         StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => binder.query(query).map(|_| None)?,
         StatementKind::Schedule(syntax) => {

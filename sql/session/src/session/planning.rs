@@ -10,10 +10,11 @@
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
+use sql_bind::Binder;
 use sql_catalog::{ExplicitLock, LockMode};
 use sql_context::interrupt;
 use sql_error::stack::contained;
-use sql_error::{RetryScope, SqlError};
+use sql_error::{RetryScope, SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
 use sql_types::PgType;
@@ -36,8 +37,7 @@ impl Session {
         loop {
             let (catalog, view) = (self.catalog(), self.view());
             let hold = self.memory.nothing();
-            let is_large = statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX;
-            let result = if Shortcut::PlanningThread.is_taken_if(is_large) {
+            let result = if Shortcut::PlanningThread.is_taken_if(is_large(statement)) {
                 let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
                 let (apart, variables) = (self.apart.clone(), variables.clone());
                 let plan = move || {
@@ -89,6 +89,31 @@ impl Session {
         }
     }
 
+    /// Plans a statement that does not run yet. As in PostgreSQL, it needs only USAGE on its schemas until it does.
+    pub(super) async fn plan_to_prepare(
+        &mut self,
+        statement: &Statement,
+        given: &[Option<PgType>],
+    ) -> Result<Arc<Planned>, SqlError> {
+        let denied = match self.plan(statement, given).await {
+            Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => error,
+            planned => return planned,
+        };
+        if self.open.as_of.is_some()
+            || statement.historical_source().is_some()
+            || statement.is_about_session()
+            || is_large(statement)
+        {
+            return Err(denied);
+        }
+
+        let (catalog, view) = (self.catalog(), self.view());
+        let variables = self.calls.variables_of(statement);
+        let context = FunctionContext { catalog: &catalog, session: &view };
+        let binder = Binder::of_statement(context, statement, given).with_variables(variables.as_deref());
+        Planned::unchecked(statement, binder, self.memory.nothing()).map(Arc::new).map_err(|_| denied)
+    }
+
     /// Plans a statement that is about to run as part of another one.
     pub(super) async fn plan_to_run(
         &mut self,
@@ -131,7 +156,7 @@ impl Session {
             if !statement.ends_transaction() {
                 self.adopt_catalog()?;
             }
-            let planned = self.plan(statement, given).await?;
+            let planned = self.plan_to_prepare(statement, given).await?;
 
             let version = self.catalog().version;
             let blocks =
@@ -172,4 +197,8 @@ impl Session {
         prepared.planned.store(new.clone());
         Ok(new)
     }
+}
+
+fn is_large(statement: &Statement) -> bool {
+    statement.text.len() > LONG_TEXT_BYTES || statement.levels() > PLANNED_HERE_LEVELS_MAX
 }

@@ -156,16 +156,21 @@ impl Host for SchemaHost<'_> {
         Box::pin(async move { sql_routine::check_body(self.session, routine).await })
     }
 
-    fn plan_source<'a>(&'a mut self, query: &'a Statement) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
+    fn plan_source<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        with_data: bool,
+    ) -> BoxFuture<'a, Result<Vec<(String, Type)>, SqlError>> {
         Box::pin(async move {
             let given = Vec::from_iter(self.param_types.iter().copied().map(Some));
             let planned = match self.source.take_if(|planned| planned.source.is_some()) {
                 Some(planned) => planned,
-                None => self.session.plan(query, &given).await?,
+                None if with_data => self.session.plan(query, &given).await?,
+                None => self.session.plan_to_prepare(query, &given).await?,
             };
             self.session.use_planned(&planned).await?;
 
-            let planned = self.source.insert(planned);
+            self.source = with_data.then(|| planned.clone());
             let (Plan::Rows(source), Some(columns)) = (&planned.plan, &planned.columns) else {
                 return Err(SqlError::internal("the source of a table is not a query"));
             };

@@ -225,7 +225,7 @@ impl Session {
             .map(|ty| find_type(&catalog, &view, ty).map(|ty| Some(ty.declared())))
             .collect::<Result<Vec<_>, _>>()?;
 
-        let planned = self.plan(&inner, &given).await?;
+        let planned = self.plan_to_prepare(&inner, &given).await?;
         if self.open.explicit && self.open.as_of.is_none() {
             self.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use sql_catalog::definition::Reference;
-use sql_catalog::{Table, ViewDefinition};
+use sql_catalog::{SUPERUSER_OID, Table, ViewDefinition};
+use sql_types::PgType;
 
 use super::columns::type_identifier;
 use super::routines::specific_name;
@@ -81,9 +82,13 @@ fn used_object(view: &SystemTable, context: &Context, reference: Reference) -> O
 }
 
 pub(super) fn column_udt_usage(_: &SystemTable, context: &Context) -> Vec<Row> {
+    let roles = context.roles();
+    let owner_of =
+        |ty: PgType| ty.user_oid().and_then(|id| context.catalog.type_by_id(id)).map_or(SUPERUSER_OID, |ty| ty.owner);
+
     let mut rows = Vec::new();
-    for table in owned_tables(context) {
-        for column in shown_columns(table) {
+    for table in context.tables().filter(|table| !table.is_materialized_view()) {
+        for column in shown_columns(table).filter(|column| roles.has(owner_of(column.ty))) {
             rows.push(
                 [&type_identifier(context, column.ty)[..], &identifier(context, table), &[text(&*column.name)]]
                     .concat(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sql_bind::dml::find_column;
 use sql_bind::{find_table, name_parts, normalize};
-use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
+use sql_catalog::{CHECKPOINT_OID, Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Maintained;
@@ -36,6 +36,11 @@ impl Session {
         let mut tables = tables_of(named, &catalog, &view);
         tables.retain(|table| !skipped.contains(&table.id));
         let roles = catalog.enabled_in(&view);
+        for name in named.iter().filter_map(system_table).filter(|_| !roles.has(DATABASE_OWNER_OID)) {
+            let message = format!("skipping \"{name}\" --- only superuser or database owner can {verb} it");
+            self.warning(SqlError::new(code::WARNING, message));
+        }
+
         let target = view.settings.integer("default_statistics_target");
         let mut has_published = false;
         for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
@@ -86,8 +91,8 @@ impl Session {
     /// Applies PostgreSQL's privileges to the maintenance statement with this command tag.
     fn check_maintainer(&self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
-        if tag == "CHECKPOINT" {
-            return roles.require_superuser("do CHECKPOINT");
+        if tag == "CHECKPOINT" && !roles.has(CHECKPOINT_OID) {
+            return Err(SqlError::denied("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"));
         }
 
         for object in objects {
@@ -166,15 +171,19 @@ async fn wait_for_tables(
     Ok(skipped)
 }
 
+/// The name of the object, if it is a system table.
+fn system_table(object: &Maintained) -> Option<&'static str> {
+    let Maintained::Relation(name, _) = object else { return None };
+    let parts = name_parts(name).ok()?;
+    let (name, qualifier) = parts.split_last()?;
+    pg_catalog::table(qualifier.last().map_or("pg_catalog", String::as_str), name).map(|table| table.name)
+}
+
 fn find(object: &Maintained, catalog: &Catalog, view: &SessionView) -> Result<(), SqlError> {
     match object {
         Maintained::Relation(name, columns) => {
             let parts = name_parts(name)?;
-            let is_system = match &parts[..] {
-                [name] => pg_catalog::table("pg_catalog", name).is_some(),
-                [.., schema, name] => pg_catalog::table(schema, name).is_some(),
-                [] => false,
-            };
+            let is_system = system_table(object).is_some();
             match find_table(catalog, view, &parts) {
                 Ok(table) => columns.iter().try_for_each(|column| find_column(&table, &normalize(column)).map(drop)),
                 Err(error) if error.code == code::WRONG_OBJECT_TYPE || is_system => Ok(()),

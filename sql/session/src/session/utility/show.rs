@@ -75,9 +75,15 @@ impl Session {
                 let row = |known: &Definition| {
                     Ok(vec![text(known.name), text(self.settings.show(known.name)?), text(known.description())])
                 };
-                definitions().map(row).collect::<Result<_, SqlError>>()?
+                let catalog = self.catalog();
+                let visible =
+                    definitions().filter(|known| catalog.require_to_show(self.settings.base(), known.name).is_ok());
+                visible.map(row).collect::<Result<_, SqlError>>()?
             }
-            StatementKind::ShowSetting { name } => vec![vec![text(self.settings.show(name)?)]],
+            StatementKind::ShowSetting { name } => {
+                self.catalog().require_to_show(self.settings.base(), name)?;
+                vec![vec![text(self.settings.show(name)?)]]
+            }
             StatementKind::ShowRanges { table, locality, hot } => {
                 self.ranges(table.as_ref(), locality.as_deref(), *hot).await?
             }
