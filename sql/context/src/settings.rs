@@ -120,6 +120,8 @@ impl Settings {
     pub fn to_reset(&self) -> Vec<String> {
         let names = self.changed.keys().chain(self.initial.iter().flat_map(|initial| initial.keys()));
         let differs = |name: &&String| self.show(name).is_ok_and(|value| value != self.reset_value(name));
+        // A name with a NUL is internal.
+        let names = names.filter(|name| !name.starts_with('\0'));
         names.filter(differs).filter(|name| !special::is_told(name) && *name != "is_superuser").cloned().collect()
     }
 

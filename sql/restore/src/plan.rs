@@ -18,6 +18,7 @@ pub(crate) mod links;
 mod matching;
 mod names;
 pub(crate) mod placement;
+mod precedence;
 mod privileges;
 mod staleness;
 
@@ -215,22 +216,19 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
     objects.sort_by_key(creation_order);
 
     let mut descriptors = Vec::new();
-    let has_name_rules = draft.target.has_names_under_rules();
+    let precedence = precedence::Precedence::of(draft);
     for mut old in objects {
-        // An index without a scope would not see the newer objects that stand in for the backup's.
-        if has_name_rules && let Descriptor::Table(table) = &mut old {
-            for column in
-                table.columns.iter_mut().filter(|own| !own.function_settings.is_empty() && own.scope.is_none())
-            {
-                let scope = sql_bind::index_functions::frozen_scope(draft.source, column);
-                column.scope = Some(Box::new(sql_catalog::IndexScope { owner: Some(table.owner), ..scope }));
-            }
+        if precedence.is_some() {
+            precedence::Precedence::complete_scopes(draft.source, &mut old);
         }
 
         let old_id = old.id();
         let mut new = draft.ids.descriptor(old);
         reset_state(&mut new, draft.request);
         privileges::adjust(draft, catalog, &mut new)?;
+        if let Some(precedence) = &precedence {
+            precedence.adjust(draft, catalog, &mut new);
+        }
         placement::adjust(draft, catalog, &mut new)?;
         placement::report_lost_confinement(draft, catalog, old_id, &new);
         names::assign(draft, catalog, old_id, &mut new)?;

@@ -21,28 +21,29 @@ impl Ddl<'_> {
     pub(crate) fn record_naming(&self, descriptor: &mut Descriptor) -> Result<(), SqlError> {
         let catalog = self.catalog();
         let old = catalog.named_object(descriptor.id());
-        if let Descriptor::Routine(routine) = descriptor
-            && old.is_none_or(|old| old.name != routine.name || old.schema_id != routine.schema_id)
-            && let Some(now_ns) = self.naming_time_ns()?
-        {
-            routine.times.get_or_insert_default().named_ns = now_ns;
-        }
-
-        let (name, schema_id, version) = match descriptor {
-            Descriptor::Table(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            Descriptor::Type(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            Descriptor::Routine(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            Descriptor::Object(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            Descriptor::Extension(own) => (&own.name, own.schema_id, &mut own.named_at_version),
-            _ => return Ok(()),
-        };
 
         // An ordinary role must not carry an old name's precedence onto the search paths of others.
-        let may_move = || self.roles().has(sql_catalog::DATABASE_OWNER_OID);
-        match old.filter(|old| old.name == name.as_str() && (old.schema_id == schema_id || may_move())) {
-            Some(old) => *version = old.named_at_version,
-            None => *version = self.naming_version().filter(|own| *own >= NamedObject::RULES_VERSION).or(*version),
-        }
+        let name = descriptor.securable().map(|new| new.name);
+        let kept = old.filter(|old| {
+            Some(old.name) == name
+                && (Some(old.schema_id) == descriptor.schema_id() || self.roles().has(sql_catalog::DATABASE_OWNER_OID))
+        });
+        let current = || self.naming_version().filter(|version| *version >= NamedObject::RULES_VERSION);
+
+        let version = match descriptor {
+            Descriptor::Table(own) => &mut own.named_at_version,
+            Descriptor::Type(own) => &mut own.named_at_version,
+            Descriptor::Object(own) => &mut own.named_at_version,
+            Descriptor::Extension(own) => &mut own.named_at_version,
+            Descriptor::Routine(own) if kept.is_none() => {
+                if let Some(now_ns) = self.naming_time_ns()? {
+                    own.times.get_or_insert_default().named_ns = now_ns;
+                }
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        *version = kept.map_or_else(|| current().or(*version), |old| old.named_at_version);
         Ok(())
     }
 }

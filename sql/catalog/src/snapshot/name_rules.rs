@@ -167,7 +167,12 @@ impl Catalog {
             };
         }
 
+        // A routine that moves or is restored keeps its version, which ranks it against newer built-ins for its owner.
+        let has_time = self.routine(id).and_then(|routine| routine.times).is_some_and(|times| times.named_ns > 0);
+        let least_version = has_time.then_some(NamedObject::RULES_VERSION);
+
         find_in!(routines)
+            .map(|own| NamedObject { named_at_version: own.named_at_version.max(least_version), ..own })
             .or_else(|| find_in!(types))
             .or_else(|| find_in!(tables))
             .or_else(|| find_in!(extensions))

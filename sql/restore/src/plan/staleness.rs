@@ -257,6 +257,7 @@ fn without_annotations(mut object: Descriptor) -> Descriptor {
     object.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
     if let Descriptor::Routine(routine) = &mut object {
         routine.comment = None;
+        routine.times = None;
     }
     object
 }

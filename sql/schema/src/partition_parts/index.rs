@@ -83,6 +83,21 @@ pub(super) async fn clone_to(
     Ok(())
 }
 
+/// Makes the function bodies of the copy with this OID resolve as those of its model do.
+fn inherit_meaning((model, index): (&Table, &IndexDescriptor), table: &mut sql_catalog::TableDescriptor, id: u32) {
+    let ids = Vec::from_iter(table.indexes.iter().filter(|copy| copy.id == id).flat_map(|copy| copy.column_ids()));
+    let mut originals = index.column_ids().filter_map(|id| model.column_by_id(id)).filter(|own| own.is_virtual());
+
+    for id in ids {
+        if let Some(column) = table.columns.iter_mut().find(|column| column.id == id && column.is_virtual())
+            && let Some(original) = originals.next()
+        {
+            column.function_settings.clone_from(&original.function_settings);
+            column.scope.clone_from(&original.scope);
+        }
+    }
+}
+
 /// Builds a copy of an index, attached to the index `above`. Returns its OID.
 async fn add_copy(
     ddl: &mut Ddl<'_>,
@@ -98,6 +113,7 @@ async fn add_copy(
     builder.verify()?;
 
     let mut changed = builder.table;
+    inherit_meaning((model, index), &mut changed, id);
     let rewrites = changed.primary.id == id && cause != Cause::NewPartition;
     if let Some(copy) = changed.all_indexes_mut().find(|own| own.id == id) {
         copy.parent = Some(above);
