@@ -5,7 +5,8 @@
 //!
 //! - The delay does not depend on the attempt's own outcome, and a success clears nothing. Otherwise a client could
 //!   recognize a wrong guess without waiting for the answer.
-//! - The delay is limited and no attempt is refused, so nobody can be locked out.
+//! - The delay is limited and no attempt is refused, so nobody can be locked out. The price is that each of many
+//!   parallel connections gets one guess per longest delay.
 //!
 //! Knows nothing of which roles exist.
 
