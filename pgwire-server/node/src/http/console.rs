@@ -130,7 +130,7 @@ impl ConsoleBackend {
             session.exclude_from_statistics();
             session.set_addresses(client_address, server_address);
             let result = match text {
-                Some(text) => statement::run(&mut session, &text).await,
+                Some(text) => session.cpu_meter().run(Box::pin(statement::run(&mut session, &text))).await,
                 None => Ok(QueryResult::default()),
             };
             session.close().await;
