@@ -106,7 +106,10 @@ impl Binder<'_> {
 
         let roles = self.roles();
         let relation = BuiltIn::Relation(table.oid);
-        if self.context.session.settings.has_strict_privileges() && !roles.has(READ_ALL_DATA_OID) {
+        if self.context.session.settings.has_strict_privileges()
+            && !roles.has(READ_ALL_DATA_OID)
+            && catalog.changed_acl(self.context.session.database_id, &relation).is_none()
+        {
             self.restrict_empty_table(table, item)?;
         }
         let Err(denied) = catalog.require_on_built_in(&roles, &relation, Privileges::SELECT) else { return Ok(()) };

@@ -95,12 +95,13 @@ impl Binder<'_> {
         if let Some(by) = Comparison::by_symbol(symbol) {
             return self.compare(by, left, right);
         }
-        self.require_execute(symbol, [&left, &right])?;
 
         let is_text = |ty: PgType| ty.is_string() || ty.category() == 'S';
         if sql_functions::is_trigram_operator(symbol) && is_text(left.ty.base) && is_text(right.ty.base) {
             return self.trigram_operator(symbol, left, right);
         }
+        self.require_execute(symbol, [&left, &right])?;
+
         let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
         if let Some(op) = arithmetic
             && let [of_left, of_right] = arithmetic_types(op, left.ty.base, right.ty.base)?

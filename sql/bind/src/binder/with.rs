@@ -57,7 +57,9 @@ impl Binder<'_> {
             let query = match self.cte_query(cte, with.recursive) {
                 // A query that nothing reads needs no privileges.
                 Err(error)
-                    if error.code == code::INSUFFICIENT_PRIVILEGE && !mentions(whole, &normalize(&cte.alias.name)) =>
+                    if error.code == code::INSUFFICIENT_PRIVILEGE
+                        && self.rights.is_checked
+                        && !mentions(whole, &normalize(&cte.alias.name)) =>
                 {
                     self.scopes.truncate(depth);
                     self.without_checks(|binder| binder.cte_query(cte, with.recursive))?;

@@ -359,7 +359,11 @@ fn plan_dml(dml: &Dml, with: &mut WithSteps, binder: &mut Binder<'_>) -> Result<
         BoundBody::Query(query) => plan_query(*query, binder),
         BoundBody::Write(write) => {
             let columns = write.returning.as_ref().map(|returning| returning.columns.clone());
-            Ok((Plan::Modify(Box::new(Modification::new(WritePlan::new(*write)))), columns))
+            let write = WritePlan::new(*write);
+            if binder.calls_routines {
+                calls::require_for_write(&write, &binder.roles())?;
+            }
+            Ok((Plan::Modify(Box::new(Modification::new(write))), columns))
         }
     }
 }

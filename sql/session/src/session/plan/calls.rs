@@ -6,7 +6,7 @@ use sql_bind::tree::{Expr, Op};
 use sql_catalog::{EnabledRoles, Privileges};
 use sql_error::SqlError;
 use sql_error::stack::level;
-use sql_plan::QueryPlan;
+use sql_plan::{QueryPlan, WritePlan};
 use sql_types::Datum;
 
 use super::Plan;
@@ -33,6 +33,12 @@ pub(super) fn require_execute(plan: &Plan, roles: &EnabledRoles) -> Result<(), S
         root.walk_with_subplans(&mut |rel| rel.node.for_each_expr(|expr| expressions.push(expr)));
     }
     expressions.into_iter().try_for_each(|expr| check(expr, roles))
+}
+
+/// The same for the values that a write computes outside its source query.
+pub(super) fn require_for_write(write: &WritePlan, roles: &EnabledRoles) -> Result<(), SqlError> {
+    let lists = write.direct.iter().chain(write.returning.iter().map(|returning| &returning.values));
+    lists.flat_map(|list| &list.outputs).try_for_each(|expr| check(expr, roles))
 }
 
 fn check(expr: &Expr, roles: &EnabledRoles) -> Result<(), SqlError> {
