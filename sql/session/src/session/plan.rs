@@ -307,6 +307,7 @@ fn plan(
         StatementKind::CheckTable { table } => {
             let FunctionContext { catalog, session } = binder.context;
             let table = find_table(catalog, session, &name_parts(table)?)?;
+            binder.roles().require_ownership(table.securable())?;
             binder.tables.extend(catalog.ids_with_partitions(table.id));
             lock_referenced(&table, binder);
             None

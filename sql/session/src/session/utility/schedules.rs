@@ -108,8 +108,14 @@ async fn create(
     let definition = define(session, statement, syntax, params, options)?;
 
     let duplicate = format!("schedule \"{}\" already exists", definition.label);
-    if existing.iter().all(|other| other.definition.label != definition.label) {
-        Patience::Statement.scope(check_backup(session, &definition, ignores_existing)).await?;
+    match existing.iter().find(|other| other.definition.label == definition.label) {
+        None => Patience::Statement.scope(check_backup(session, &definition, ignores_existing)).await?,
+        // Labels are shared by all roles, so another role's schedule must not pass for this one unnoticed.
+        Some(other) if syntax.if_not_exists && other.definition.owner != definition.owner => {
+            let owner = session.catalog().role_name(other.definition.owner);
+            session.warning(SqlError::new(code::WARNING, format!("{duplicate}, and belongs to role \"{owner}\"")));
+        }
+        Some(_) => {}
     }
     let transaction = session.open_handle().transaction.clone();
     let created = sql_schedule::create(&transaction, definition, now_ns, first_run_ns).await?;
