@@ -121,13 +121,8 @@ fn with_built_in_privileges(
         let column_acls = Vec::from_iter(columns.iter().map(|(name, column)| (Some(*name), acl_of(column))));
         let acls = changed_acls(ddl, object.securable(&acl_of(object)), &column_acls, named, change, &mut warnings)?;
 
-        // A role without grant options must not turn a default ACL into a stored one.
         let parts = std::iter::once(object.clone()).chain(columns.into_iter().map(|(_, column)| column));
-        for (part, acl) in parts.zip(acls) {
-            if stored.get(&part).is_some() || matches!(part, BuiltIn::Column(..)) || ddl.roles().has(SUPERUSER_OID) {
-                stored.set(part, acl);
-            }
-        }
+        parts.zip(acls).for_each(|(part, acl)| stored.set(part, acl));
     }
     Ok((holder, warnings))
 }
@@ -165,6 +160,10 @@ fn changed_acls(
             !columns.is_empty() && !allowed.is_empty() && !allowed.has_any(ObjectKind::Column.privileges());
         warnings.extend(shortfall(false, whole.name, is_all && !change.is_grant && skips_columns, false));
 
+        // Spelling out a default ACL would let any role lock the object.
+        if allowed.is_empty() {
+            continue;
+        }
         for (at, acl) in acls.iter_mut().enumerate() {
             // Revoking on a table also revokes on its columns.
             if at == position.map_or(0, |position| position + 1) || (position.is_none() && !change.is_grant) {

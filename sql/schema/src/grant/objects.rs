@@ -99,7 +99,7 @@ fn named_type(context: &Context, parts: &[String]) -> Result<Target, SqlError> {
     }
 }
 
-/// A user's routine comes first, as it does for ALTER and DROP, unless it would divert an administrator's REVOKE.
+/// A user's routine comes first, as it does for ALTER and DROP.
 fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Target, SqlError> {
     let defined = match routine_named(ddl, named) {
         Ok(defined) => defined,
@@ -107,12 +107,7 @@ fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Target, SqlError> {
         Err(error) => return built_in_function(ddl, named)?.map(Target::BuiltIn).ok_or(error),
     };
 
-    if may_divert(ddl, named, &defined)
-        && let Ok(Some(function)) = built_in_function(ddl, named)
-    {
-        if named.parameters.is_some() && matches!(function, BuiltIn::Function(_)) && function.extension().is_none() {
-            return Ok(Target::BuiltIn(function));
-        }
+    if may_divert(ddl, named, &defined) && matches!(built_in_function(ddl, named), Ok(Some(_))) {
         let chosen = ddl.context().name_in_schema(defined.schema_id, &defined.name);
         let message = format!("changing the privileges of {chosen}, not those of the built-in function");
         ddl.warning(SqlError::new(code::WARNING, message).hint("Qualify the name with its schema."));
@@ -122,10 +117,7 @@ fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Target, SqlError> {
 
 /// Whether a superuser's unqualified name has found the routine of an ordinary role.
 fn may_divert(ddl: &Ddl<'_>, named: &RoutineName, defined: &RoutineDescriptor) -> bool {
-    named.name.0.len() == 1
-        && ddl.roles().is_superuser
-        && !ddl.catalog().enabled_roles(defined.owner, 0).is_superuser
-        && ddl.node.cluster.require(BUILT_IN_ACLS).is_ok()
+    named.name.0.len() == 1 && ddl.roles().is_superuser && !ddl.catalog().enabled_roles(defined.owner, 0).is_superuser
 }
 
 fn built_in_function(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Option<BuiltIn>, SqlError> {
