@@ -13,8 +13,13 @@ impl Ddl<'_> {
 
     /// The current time, if routines may store it.
     pub(crate) fn naming_time_ns(&self) -> Result<Option<u64>, SqlError> {
-        let is_stored = self.naming_version() >= Some(NamedObject::RULES_VERSION);
-        Ok(if is_stored { Some(self.node.database.now()?.wall_ns) } else { None })
+        if self.naming_version() < Some(NamedObject::RULES_VERSION) {
+            return Ok(None);
+        }
+
+        // The wall time stands still while another node's clock is ahead.
+        let now = self.node.database.now()?;
+        Ok(Some(now.wall_ns + u64::from(now.logical)))
     }
 
     /// Updates an object that is about to be written, if its name or schema is new.

@@ -224,6 +224,7 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
 
     let context = ddl.context();
     let mut reached = Vec::new();
+    let mut names_objects = false;
     for column in table.columns.iter_mut().filter(|column| column.is_virtual()) {
         let is_new = column.function_settings.is_empty() && column.called_functions().next().is_some();
         if is_new {
@@ -236,14 +237,17 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
             if ddl.has_name_rules() {
                 column.scope = Some(Box::new(new_scope(definitions::functions(&context), column, table.owner)));
             }
-            reached.extend(Reachable::of(&context.catalog, column).functions.into_keys());
+
+            let Reachable { functions, seen, .. } = Reachable::of(&context.catalog, column);
+            reached.extend(functions.into_keys());
+            names_objects |= seen.iter().any(|id| context.catalog.user_objects().any(|object| object.id == *id));
         } else if column.scope.as_ref().and_then(|scope| scope.owner).is_some_and(|owner| owner != table.owner) {
             column.scope = Some(Box::new(frozen_scope(&context.catalog, column)));
         }
     }
 
-    // A body may use any text search object of the database.
-    if !reached.is_empty() {
+    // A configuration may use any dictionary of the database.
+    if names_objects {
         reached.extend(text_search_objects(&context.catalog, table.schema_id));
     }
 

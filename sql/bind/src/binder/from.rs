@@ -363,11 +363,15 @@ impl Binder<'_> {
             }
             return self.system_scan(table);
         }
-        if let [.., schema, _] = parts[..] {
-            catalog
-                .schema(session.database_id, schema)
-                .into_iter()
-                .try_for_each(|schema| self.require_schema_usage(schema.id))?;
+        if let [.., schema, _] = parts[..]
+            && let Some(schema) = catalog.schema(session.database_id, schema)
+        {
+            self.require_schema_usage(schema.id)?;
+            if let Some(view) = self.extension_view(&parts)
+                && catalog.yields_to_system_table(session, self.routine_id(), schema.id, view.name)
+            {
+                return self.system_scan(view);
+            }
         }
         match catalog.resolve_in_query(session.database_id, path, &parts)? {
             Some(RelationRef::Table(id)) => {
