@@ -1,6 +1,6 @@
 //! Subjects restored objects to the rules for names between roles. See [`sql_catalog::NameRules`].
 
-use sql_bind::index_functions::frozen_scope;
+use sql_bind::index_functions::{Reachable, frozen_scope};
 use sql_catalog::{Catalog, DATABASE_OWNER_OID, Descriptor, IndexScope, NamedObject};
 
 use super::draft::Draft;
@@ -23,7 +23,8 @@ impl Precedence {
     pub fn complete_scopes(source: &Catalog, object: &mut Descriptor) {
         let Descriptor::Table(table) = object else { return };
         for column in table.columns.iter_mut().filter(|column| !column.function_settings.is_empty()) {
-            let owner = column.scope.as_ref().and_then(|scope| scope.owner);
+            // An ignored object must stay so, even if the table's owner takes it over.
+            let owner = Reachable::of(source, column).ignored.is_empty().then_some(table.owner);
             column.scope = Some(Box::new(IndexScope { owner, ..frozen_scope(source, column) }));
         }
     }

@@ -40,7 +40,7 @@ pub struct Reachable {
     /// Whether it may choose a text search configuration or dictionary at run time.
     pub computes_configuration: bool,
     /// The objects that have a matching name, but are out of its scope.
-    pub(super) ignored: BTreeSet<u32>,
+    pub ignored: BTreeSet<u32>,
     /// The functions that it calls with their schema.
     pub(super) qualified: BTreeSet<u32>,
     /// The types that its values may have.
