@@ -4,7 +4,8 @@
 //! than the scheduler delay explains is waiting for something other than the CPU: a lock, a commit, an unavailable range,
 //! `pg_sleep` or its client. Its slot then goes to the next waiter.
 //!
-//! Each role has its own queue. The queues take turns in proportion to their weights, by stride scheduling.
+//! Each role has its own queue, and is entitled to a part of the slots by its weight. It gets those even while other roles
+//! hold all slots, because their transactions may be much longer than its own.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,20 +35,16 @@ const STEP: f64 = 1.02;
 /// The same under severe congestion, when ticks are late too.
 const SEVERE_STEP: f64 = 1.08;
 
-/// Slots that superusers get at once while other roles fill the node.
-const RESERVED_SLOTS: usize = 3;
-
 /// The role that a transaction is charged to.
 #[derive(Clone, Copy)]
 pub(crate) struct Claimant {
     pub role: u32,
     weight: usize,
-    is_superuser: bool,
 }
 
 impl Claimant {
     pub fn of(share: &Share) -> Self {
-        Claimant { role: share.role, weight: share.limit(Limit::Weight), is_superuser: share.is_superuser }
+        Claimant { role: share.role, weight: share.limit(Limit::Weight) }
     }
 }
 
@@ -58,27 +55,25 @@ pub(super) struct Slots {
     usual_limit: f64,
     last_number: u64,
     holders: BTreeMap<u64, Holder>,
-    /// By role. None is empty.
+    /// By role, for those that hold a slot or wait.
     queues: BTreeMap<u32, Queue>,
-    /// The pass of the queue that was served last.
-    pass: f64,
 }
 
+#[derive(Default)]
 struct Queue {
-    /// The queue with the lowest is served next. Each admission adds the inverse of the role's weight.
-    pass: f64,
+    weight: f64,
+    held: usize,
     /// By number, which is arrival order. A connection has at most one, so `max_connections` bounds them.
     waiters: BTreeMap<u64, Waiter>,
 }
 
 struct Holder {
-    is_superuser: bool,
+    role: u32,
     admitted: Instant,
     renewed: Instant,
 }
 
 struct Waiter {
-    claimant: Claimant,
     arrived: Instant,
     max_wait: Option<Duration>,
     /// Dropped unsent to refuse the transaction.
@@ -88,14 +83,7 @@ struct Waiter {
 impl Slots {
     pub fn new(usual_limit: usize) -> Self {
         let usual_limit = usual_limit as f64;
-        Slots {
-            limit: usual_limit,
-            usual_limit,
-            last_number: 0,
-            holders: BTreeMap::new(),
-            queues: BTreeMap::new(),
-            pass: 0.0,
-        }
+        Slots { limit: usual_limit, usual_limit, last_number: 0, holders: BTreeMap::new(), queues: BTreeMap::new() }
     }
 
     pub fn waiting(&self) -> usize {
@@ -111,15 +99,14 @@ impl Slots {
     ) -> (u64, Option<oneshot::Receiver<()>>) {
         self.last_number += 1;
         let number = self.last_number;
-        if self.has_free_slot() || (claimant.is_superuser && self.has_reserved_slot()) {
-            self.holders.insert(number, Holder { is_superuser: claimant.is_superuser, admitted: now, renewed: now });
+        self.queues.entry(claimant.role).or_default().weight = claimant.weight as f64;
+        if self.has_slot_for(claimant.role) {
+            self.hold(claimant.role, number, now);
             return (number, None);
         }
 
         let (admit, turn) = oneshot::channel();
-        let pass = self.pass + 1.0 / claimant.weight as f64;
-        let queue = self.queues.entry(claimant.role).or_insert_with(|| Queue { pass, waiters: BTreeMap::new() });
-        queue.waiters.insert(number, Waiter { claimant, arrived: now, max_wait, admit });
+        self.queues.entry(claimant.role).or_default().waiters.insert(number, Waiter { arrived: now, max_wait, admit });
         (number, Some(turn))
     }
 
@@ -130,11 +117,9 @@ impl Slots {
     }
 
     pub fn leave(&mut self, role: u32, number: u64, now: Instant) {
-        if self.holders.remove(&number).is_none()
-            && let Some(queue) = self.queues.get_mut(&role)
-        {
+        if let Some(queue) = self.queues.get_mut(&role) {
+            queue.held -= usize::from(self.holders.remove(&number).is_some());
             queue.waiters.remove(&number);
-            self.queues.retain(|_, queue| !queue.waiters.is_empty());
         }
         self.fill(now);
     }
@@ -149,54 +134,65 @@ impl Slots {
         let target = match must_limit {
             true if is_severe => self.usual_limit * SEVERE_SHARE,
             true => self.usual_limit,
-            false if self.queues.is_empty() => self.limit.max(self.usual_limit),
+            false if self.waiting() == 0 => self.limit.max(self.usual_limit),
             false => f64::INFINITY,
         };
         self.limit = target.clamp(self.limit / step, self.limit * step);
 
         let silence_max = SILENCE_MIN + scheduler_delay * SILENCE_DELAYS;
-        self.holders.retain(|_, holder| now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX);
-        self.queues.retain(|_, queue| {
-            queue.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
-            !queue.waiters.is_empty()
+        self.holders.retain(|_, holder| {
+            let is_kept = now - holder.renewed < silence_max && now - holder.admitted < HOLD_MAX;
+            if !is_kept && let Some(queue) = self.queues.get_mut(&holder.role) {
+                queue.held -= 1;
+            }
+            is_kept
         });
+        for queue in self.queues.values_mut() {
+            queue.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+        }
         self.fill(now);
     }
 
-    fn has_free_slot(&self) -> bool {
+    fn has_slot_for(&self, role: u32) -> bool {
+        let total_weight = || self.queues.values().map(|queue| queue.weight).sum::<f64>();
         (self.holders.len() as f64) < self.limit
+            || self.queues.get(&role).is_some_and(|queue| queue.usage() < self.limit / total_weight())
     }
 
-    fn has_reserved_slot(&self) -> bool {
-        let taken = self.holders.values().filter(|holder| holder.is_superuser).take(RESERVED_SLOTS).count();
-        taken < RESERVED_SLOTS.min(self.holders.len())
+    fn hold(&mut self, role: u32, number: u64, now: Instant) {
+        self.queues.entry(role).or_default().held += 1;
+        self.holders.insert(number, Holder { role, admitted: now, renewed: now });
     }
 
-    /// The next queue's oldest waiter, or its newest once the oldest has used half of its time. Some will be refused either way
-    /// then, and arrival order would make all the others wait almost as long.
-    fn next_waiter(&mut self, now: Instant) -> Option<(u64, Waiter)> {
-        let queue = self.queues.values_mut().min_by(|left, right| left.pass.total_cmp(&right.pass))?;
-        let oldest = queue.waiters.values().next()?;
-        let is_shedding = oldest.max_wait.is_some_and(|max_wait| now - oldest.arrived > max_wait / 2);
-        let (number, waiter) = if is_shedding { queue.waiters.pop_last()? } else { queue.waiters.pop_first()? };
-
-        self.pass = queue.pass;
-        queue.pass += 1.0 / waiter.claimant.weight as f64;
-        if queue.waiters.is_empty() {
-            self.queues.remove(&waiter.claimant.role);
-        }
-        Some((number, waiter))
+    /// The waiting role that holds the fewest slots for its weight.
+    fn next_role(&self) -> Option<u32> {
+        let waiting = self.queues.iter().filter(|(_, queue)| !queue.waiters.is_empty());
+        waiting.min_by(|(_, left), (_, right)| left.usage().total_cmp(&right.usage())).map(|(role, _)| *role)
     }
 
     fn fill(&mut self, now: Instant) {
-        while self.has_free_slot()
-            && let Some((number, waiter)) = self.next_waiter(now)
+        while let Some(role) = self.next_role().filter(|role| self.has_slot_for(*role))
+            && let Some((number, waiter)) = self.queues.get_mut(&role).and_then(|queue| queue.next_waiter(now))
         {
             if waiter.admit.send(()).is_ok() {
-                self.holders
-                    .insert(number, Holder { is_superuser: waiter.claimant.is_superuser, admitted: now, renewed: now });
+                self.hold(role, number, now);
             }
         }
+        self.queues.retain(|_, queue| queue.held > 0 || !queue.waiters.is_empty());
+    }
+}
+
+impl Queue {
+    fn usage(&self) -> f64 {
+        self.held as f64 / self.weight
+    }
+
+    /// The oldest waiter, or the newest once the oldest has used half of its time. Some will be refused either way then, and
+    /// arrival order would make all the others wait almost as long.
+    fn next_waiter(&mut self, now: Instant) -> Option<(u64, Waiter)> {
+        let oldest = self.waiters.values().next()?;
+        let is_shedding = oldest.max_wait.is_some_and(|max_wait| now - oldest.arrived > max_wait / 2);
+        if is_shedding { self.waiters.pop_last() } else { self.waiters.pop_first() }
     }
 }
 

@@ -3,7 +3,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::*;
 
 const DELAY: Duration = Duration::from_millis(5);
-const APP: Claimant = Claimant { role: 1, weight: 64, is_superuser: false };
+const APP: Claimant = Claimant { role: 1, weight: 64 };
 
 /// One slot, which transaction 1 holds, and the turns of transactions 2, 3 and so on.
 fn full<const N: usize>(max_waits: [Option<Duration>; N]) -> (Slots, Instant, [oneshot::Receiver<()>; N]) {
@@ -70,18 +70,15 @@ fn the_limit_follows_congestion() {
 }
 
 #[test]
-fn roles_are_admitted_in_proportion_to_their_weights() {
-    let (mut slots, now, _flood) = full([None; 100]);
-    for _ in 0..20 {
-        slots.arrive(Claimant { role: 2, weight: 128, ..APP }, now, None);
-    }
-    let roles = [(); 6].map(|()| slots.next_waiter(now).unwrap().1.claimant.role);
-    assert_eq!(roles, [2, 1, 2, 2, 1, 2]);
-}
+fn a_role_gets_its_part_of_the_slots_at_once_and_keeps_it() {
+    let (mut slots, now) = (Slots::new(4), Instant::now());
+    let _flood = [(); 20].map(|()| slots.arrive(APP, now, None));
+    let mut others = [(); 4].map(|()| slots.arrive(Claimant { role: 2, weight: 3 * APP.weight }, now, None));
+    assert_eq!(others.each_ref().map(|(_, turn)| turn.is_some()), [false, false, false, true]);
 
-#[test]
-fn superusers_have_a_few_slots_of_their_own() {
-    let (mut slots, now, _flood) = full([None; 100]);
-    let waits = [(); 4].map(|()| slots.arrive(Claimant { role: 2, is_superuser: true, ..APP }, now, None).1.is_some());
-    assert_eq!(waits, [false, false, false, true]);
+    slots.leave(2, others[0].0, now);
+    assert_eq!(others[3].1.as_mut().unwrap().try_recv(), Ok(()));
+
+    (1..=4).for_each(|number| slots.leave(APP.role, number, now));
+    assert_eq!([1, 2].map(|role| slots.queues[&role].held), [1, 3]);
 }
