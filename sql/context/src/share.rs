@@ -33,6 +33,8 @@ pub const QUERY_THREADS: usize = 6_144;
 const ORDINARY_THREADS: usize = 5_120;
 /// Those of one ordinary role.
 const ROLE_THREADS: usize = 4_096;
+/// The scheduler delay of a node that has CPU time to spare.
+const HARMLESS_DELAY: Duration = Duration::from_millis(1);
 
 /// The shares of a node's roles.
 #[derive(Debug)]
@@ -177,6 +179,13 @@ impl Share {
     /// How many CPUs the role has recently kept busy, and how many it may; `None` unless it competes with another role.
     pub fn cpus(&self) -> Option<(f64, f64)> {
         self.scheduler.cpus_of(self.role, tokio::time::Instant::now())
+    }
+
+    /// Records that one of its statements has met this scheduler delay.
+    pub fn note_delay(&self, delay: Duration) {
+        if delay > HARMLESS_DELAY && self.scheduler.has_competitor(self.role) {
+            self.scheduler.note_wait(self.role, delay);
+        }
     }
 
     /// The error for exceeding a limit.

@@ -11,6 +11,7 @@ use crate::admission::Claimant;
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Whether a statement must [wait for admission](Self::wait_for_admission). If it continues a transaction, renews the slot.
     pub(super) fn needs_admission(&mut self, statement: &Statement) -> bool {
+        self.session.share().note_delay(self.shared.admission.load.scheduler_delay());
         if self.session.starts_new_work(statement) {
             self.ticket = None;
             return self.shared.admission.needs_ticket();

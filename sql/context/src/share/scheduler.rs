@@ -8,7 +8,8 @@
 //! So a role's workers take turns, and on average only `rate` of them are runnable, however many there are. The run queues
 //! stay short for other roles. A worker holds nothing that others wait for, so one that blocks delays nobody.
 //!
-//! Rates follow weighted max-min fairness. A role's demand is estimated well above its use, so that it can grow.
+//! Rates follow weighted max-min fairness. A role's demand is estimated well above its use, so that it can grow. It includes
+//! the time spent waiting for a CPU, since a starved role uses next to nothing.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,6 +22,8 @@ use tokio::time::Instant;
 const PLAN_INTERVAL: Duration = Duration::from_millis(20);
 /// The time over which a role's use is averaged.
 const AVERAGE_SPAN: Duration = Duration::from_millis(200);
+/// The same for its waits, of which a starved role reports few.
+const WAIT_SPAN: Duration = Duration::from_secs(1);
 /// How long a role competes after its last work. A starved role works rarely.
 const ACTIVE_FOR: Duration = Duration::from_secs(3);
 /// The unused time that a role can save up, for each CPU of its rate. It makes up for late timers.
@@ -60,6 +63,8 @@ struct Account {
     seen_at: Instant,
     /// The recent use, in CPUs.
     average: f64,
+    /// How many of its statements have recently waited for a CPU, on average.
+    waiting: f64,
     /// In CPUs; `None` without competitors.
     rate: Option<f64>,
 }
@@ -91,6 +96,13 @@ impl Scheduler {
         ticket
     }
 
+    /// Records time for which a statement was runnable but did not run.
+    pub fn note_wait(&self, role: u32, waited: Duration) {
+        if let Some(account) = self.state.lock().active.get_mut(&role) {
+            account.waiting += waited.div_duration_f64(WAIT_SPAN);
+        }
+    }
+
     /// The time until a ticket is due at the current rate; `None` if it is due.
     pub fn delay(&self, role: u32, ticket: Ticket, now: Instant) -> Option<Duration> {
         let mut state = self.state.lock();
@@ -119,6 +131,7 @@ impl Scheduler {
         for account in state.active.values_mut() {
             let worked = account.used - std::mem::replace(&mut account.used_when_planned, account.used);
             account.average = (AVERAGE_SPAN.mul_f64(account.average) + worked).div_duration_f64(AVERAGE_SPAN + elapsed);
+            account.waiting *= WAIT_SPAN.div_duration_f64(WAIT_SPAN + elapsed);
             account.rate = None;
         }
 
@@ -139,6 +152,7 @@ impl Account {
             granted: start,
             seen_at: now,
             average: 0.0,
+            waiting: 0.0,
             rate: None,
         }
     }
@@ -151,15 +165,19 @@ impl Account {
         self.seen_at = self.seen_at.max(now);
     }
 
+    fn runnable(&self) -> f64 {
+        self.average + self.waiting
+    }
+
     fn demand(&self) -> f64 {
-        self.average + (self.average * GROWTH).min(1.0)
+        self.runnable() + (self.runnable() * GROWTH).min(1.0)
     }
 }
 
 fn assign_rates(cpus: f64, mut accounts: Vec<&mut Account>) {
     let capacity = cpus * (1.0 - STANDBY);
     let total_weight: f64 = accounts.iter().map(|account| account.weight).sum();
-    let total_use: f64 = accounts.iter().map(|account| account.average).sum();
+    let total_runnable: f64 = accounts.iter().map(|account| account.runnable()).sum();
 
     // Modest demands are met first, and what they leave goes to the others.
     accounts.sort_by(|left, right| (left.demand() / left.weight).total_cmp(&(right.demand() / right.weight)));
@@ -175,7 +193,7 @@ fn assign_rates(cpus: f64, mut accounts: Vec<&mut Account>) {
     for (account, part) in accounts.into_iter().zip(parts) {
         let by_weight = cpus * account.weight / total_weight;
         // The estimated demands of many small roles would otherwise keep most of a large node idle.
-        let idle = capacity - (total_use - account.average) - 1.0;
+        let idle = capacity - (total_runnable - account.runnable()) - 1.0;
         account.rate = Some((part + unassigned).max(by_weight).max(idle).clamp(RATE_MIN, capacity));
     }
 }

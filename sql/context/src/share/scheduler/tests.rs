@@ -48,3 +48,12 @@ fn a_light_competitor_costs_little_and_debts_end_when_it_leaves() {
     assert_eq!(scheduler.delay(1, ticket, now + ACTIVE_FOR), None);
     assert!(!scheduler.has_competitor(1));
 }
+
+#[test]
+fn a_starved_role_claims_its_share_by_waiting() {
+    let (scheduler, now) = (Scheduler::new(2), Instant::now());
+    scheduler.charge(1, 100, Duration::from_secs(1), now);
+    scheduler.charge(2, 100, Duration::ZERO, now);
+    scheduler.note_wait(2, WAIT_SPAN / 2);
+    assert_eq!(scheduler.cpus_of(1, now + PLAN_INTERVAL).unwrap().1, 1.0);
+}
