@@ -6,7 +6,7 @@
 //! ```
 //!
 //! An expression that PostgreSQL evaluates has the same role as there. Any other has [`Actor::AtMostOwner`], or
-//! [`Actor::Owner`] if it is part of an index build.
+//! [`Actor::Owner`] if it is part of an index whose names the current user cannot redirect.
 
 use std::borrow::Cow;
 use std::sync::Arc;

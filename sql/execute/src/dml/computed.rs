@@ -9,10 +9,10 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::LockStrength;
 
-use crate::Running;
 use crate::codec::{index_entries, is_indexed};
 use crate::executor::Projection;
 use crate::row_lock::are_identical;
+use crate::{Actor, Running};
 
 /// A column that is computed from the others in its row.
 #[derive(Debug)]
@@ -61,9 +61,35 @@ impl Computed {
     }
 }
 
+/// Whether the index entries of stored rows are computed as the table's owner rather than as the current user.
+/// `checks_domain` says that an expression casts to a domain, whose functions have no stored path or scope.
+pub(super) fn indexes_run_as_owner(running: &Running, table: &Table, checks_domain: bool) -> bool {
+    let steps_down = Actor::AtMostOwner(table).role(&running.catalog, &running.view) == table.owner;
+    if checks_domain {
+        return steps_down;
+    }
+    (steps_down || is_safe_for_peer(running, table)) && !excludes_owner(running, table)
+}
+
+/// Whether a table's owner lacks the current user's privileges, and that user cannot affect which code its indexes run.
+fn is_safe_for_peer(running: &Running, table: &Table) -> bool {
+    let catalog = &*running.catalog;
+    let user = catalog.enabled_in(&running.view);
+    if catalog.enabled_roles(table.owner, running.view.database_id).has(user.id) {
+        return false;
+    }
+
+    // Without a scope, a name could find the session's temporary objects.
+    table.function_index_columns().all(|column| {
+        let Some(scope) = &column.scope else { return false };
+        let ids = scope.entries.iter().map(|entry| entry.id).chain(column.called_functions());
+        ids.filter_map(|id| catalog.named_object(id)).all(|object| !user.has(object.owner))
+    })
+}
+
 /// Whether a table's indexes use only objects of superusers and of the current user, and call a function that the table's
 /// owner cannot.
-pub(super) fn excludes_owner(running: &Running, table: &Table) -> bool {
+fn excludes_owner(running: &Running, table: &Table) -> bool {
     let catalog = &*running.catalog;
     let owner = catalog.enabled_roles(table.owner, running.view.database_id);
     let is_trusted = |id: u32| id == running.view.user().id || catalog.role(id).is_some_and(|role| role.is_superuser);

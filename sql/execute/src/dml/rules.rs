@@ -12,7 +12,7 @@ use sql_functions::FunctionContext;
 use sql_types::Datum;
 use txn::Rival;
 
-use super::computed::{Computed, check_enforceable, excludes_owner, verify_entries};
+use super::computed::{Computed, check_enforceable, indexes_run_as_owner, verify_entries};
 use super::partition_key::PartitionConstraint;
 use super::pending::Pending;
 use super::policies::RowCheck;
@@ -33,8 +33,8 @@ pub struct Rules {
     unaffected: Vec<usize>,
     predicates: Vec<Computed>,
     index_expressions: Vec<Computed>,
-    /// Whether only the writer can evaluate those. See [`excludes_owner`].
-    indexes_need_writer: OnceLock<bool>,
+    /// The OID of a writer, and the result of [`indexes_run_as_owner`] for it.
+    index_role: OnceLock<(u32, bool)>,
     checks: Vec<(String, Expr)>,
     /// Those that call routines.
     waiting_checks: Vec<(String, Projection)>,
@@ -96,7 +96,7 @@ impl Rules {
             generated: Computed::all(bound.generated, &bound.columns),
             predicates: Computed::all(bound.predicates, &bound.columns),
             index_expressions: Computed::all(bound.index_expressions, &bound.columns),
-            indexes_need_writer: OnceLock::new(),
+            index_role: OnceLock::new(),
             checks: bound.checks,
             waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
             triggers: bound.triggers.map(Triggers::new),
@@ -238,7 +238,7 @@ impl Rules {
         Ok(())
     }
 
-    /// Computes the index predicates and expressions of a stored row, as [`Actor::AtMostOwner`].
+    /// Computes the index predicates and expressions of a stored row, as the table's owner where that is safe.
     pub async fn compute_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         if self.indexes_call_routines() {
             return Box::pin(self.compute_virtual_as_owner(running, row)).await;
@@ -247,12 +247,17 @@ impl Rules {
     }
 
     async fn compute_virtual_as_owner(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
-        let owner = Actor::AtMostOwner(&self.table).context(running)?;
-        let needs_writer =
-            || !self.virtual_columns().any(Computed::checks_domain) && excludes_owner(running, &self.table);
-        let stays =
-            owner.view.user().id == running.view.user().id || *self.indexes_need_writer.get_or_init(needs_writer);
-        self.fill_virtual(if stays { running } else { &owner }, row).await
+        let user = running.view.user().id;
+        let decide = || indexes_run_as_owner(running, &self.table, self.virtual_columns().any(Computed::checks_domain));
+        let switches = user != self.table.owner
+            && match *self.index_role.get_or_init(|| (user, decide())) {
+                (known, switches) if known == user => switches,
+                _ => decide(),
+            };
+
+        let actor = if switches { Actor::Owner(&self.table) } else { Actor::CurrentUser };
+        let context = actor.context(running)?;
+        self.fill_virtual(&context, row).await
     }
 
     fn virtual_columns(&self) -> impl Iterator<Item = &Computed> {
