@@ -59,7 +59,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
                 Some(routine::routine_arguments(context, routine, function == PrintFunction::FunctionArguments))
             }
             None => function_signature(id)
-                .map(|signature| signature.arguments.to_owned())
+                .map(|signature| built_in_arguments(signature.arguments, function))
                 .or_else(|| context.member_arguments(id, ", ")),
         },
         PrintFunction::ArgumentDefault => routine.and_then(|routine| {
@@ -156,4 +156,12 @@ fn with_assignment_cast(table: &TableDescriptor, definition: &StoredDefinition) 
 
     tree.root = Root::Expression(tree.add(NodeKind::ImplicitCast, vec![root], column.full_type()));
     Some(StoredDefinition::Resolved(tree.into()))
+}
+
+/// The identity of a function has no defaults. Those of built-in functions contain no commas.
+fn built_in_arguments(declared: &str, function: PrintFunction) -> String {
+    if function == PrintFunction::FunctionArguments {
+        return declared.to_owned();
+    }
+    Vec::from_iter(declared.split(", ").filter_map(|argument| argument.split(" DEFAULT ").next())).join(", ")
 }
