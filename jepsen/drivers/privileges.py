@@ -187,7 +187,9 @@ def expected_cells(postgres: Server, statement: Statement) -> Iterator[tuple[Cel
 
         if outcome(rights) != success and foreign_tables(statement, rights):
             cells = (Cell(rights, mode) for mode in ("ACCESS EXCLUSIVE", "ROW EXCLUSIVE", "ACCESS SHARE"))
-            if strongest := next((cell for cell in cells if postgres.outcome(statement, cell) != WAITED), None):
+            strongest = next((cell for cell in cells if postgres.outcome(statement, cell) != WAITED), None)
+            # A GRANT that succeeds in part is not refused.
+            if strongest and not postgres.message.startswith("not all"):
                 yield strongest, outcome(rights)
 
 

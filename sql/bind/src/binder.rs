@@ -163,6 +163,8 @@ pub struct Binder<'a> {
     subplans: usize,
     /// Within how many places this stands that constants say are never reached.
     unreached: u32,
+    /// The columns in the select lists of EXISTS. They need SELECT, although nothing reads them.
+    pub(crate) discarded_columns: crate::tree::Columns,
     /// See [`Binder::constant_growth_bytes`].
     constant_growth: std::sync::atomic::AtomicIsize,
     /// See [`Binder::may_have_read_clock`].
@@ -211,6 +213,7 @@ impl<'a> Binder<'a> {
             named: Vec::new(),
             subplans: 0,
             unreached: 0,
+            discarded_columns: BTreeSet::new(),
             constant_growth: 0.into(),
             constraints: Default::default(),
         }

@@ -45,7 +45,13 @@ pub(crate) fn resolve_expression(
     expr: &Expr,
     site: Site<'_>,
 ) -> Result<Definition, SqlError> {
-    let (definition, bound) = resolver(context, statement).resolve_expression(expr, site)?;
+    let mut binder = resolver(context, statement);
+    let is_on_new_table = matches!(site, Site::Check(table) if context.catalog.table(table.id).is_none());
+    if is_on_new_table || matches!(site, Site::Default(_)) {
+        // Whoever evaluates it binds it again.
+        binder = binder.without_function_checks();
+    }
+    let (definition, bound) = binder.resolve_expression(expr, site)?;
 
     // PostgreSQL evaluates these calls when it tests the expression for immutability.
     let mut constant_calls = Vec::new();

@@ -155,6 +155,12 @@ fn changed_acls(
         }
 
         let (grantor, allowed) = best_grantor(ddl, &lists, privileges);
+        if let Some(column) = of_column.filter(|_| change.is_grant && change.has_option)
+            && !(allowed - ddl.strict_roles().grantable_on(column)).is_empty()
+        {
+            let message = "a grant option on a column can be passed on only from one on that column";
+            return Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
+        }
         warnings.extend(shortfall(change.is_grant, whole.name, allowed.is_empty(), allowed != privileges && !is_all));
         let skips_columns =
             !columns.is_empty() && !allowed.is_empty() && !allowed.has_any(ObjectKind::Column.privileges());

@@ -17,9 +17,9 @@ use crate::tree::Expr;
 
 impl Binder<'_> {
     /// For a table's stored expressions, which are also bound by statements that do not evaluate them.
-    /// [`Binder::require_table_functions`] checks them for those that do.
+    /// `require_table_functions` checks them for those that do.
     #[must_use]
-    pub(crate) fn without_function_checks(mut self) -> Self {
+    pub fn without_function_checks(mut self) -> Self {
         self.rights.checks_functions = false;
         self
     }
@@ -140,7 +140,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn checks_functions(&self) -> bool {
+    pub(super) fn checks_functions(&self) -> bool {
         self.rights.is_checked && self.rights.checks_functions && has_changed_acls(self.context)
     }
 

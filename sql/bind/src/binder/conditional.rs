@@ -27,6 +27,25 @@ impl Binder<'_> {
         bound
     }
 
+    /// Binds a branch. One that is never taken needs no EXECUTE on built-in functions.
+    fn branch(&mut self, is_reached: bool, bind: impl Fn(&mut Self) -> Result<Expr>) -> Result<Expr> {
+        if is_reached || !self.checks_functions() {
+            return self.where_reached(is_reached, bind);
+        }
+
+        let before = (self.columns.len(), self.subplans);
+        self.rights.checks_functions = false;
+        let bound = self.where_reached(false, &bind);
+        self.rights.checks_functions = true;
+
+        // Its aggregates, window functions and subqueries may be evaluated all the same.
+        if bound.is_ok() && (self.columns.len(), self.subplans) != before {
+            self.where_reached(false, bind)
+        } else {
+            bound
+        }
+    }
+
     /// An expression that uses a value several times and computes it once. A row stays one, so that it compares field by field.
     pub(super) fn sharing(&mut self, value: Expr, body: impl FnOnce(&mut Self, &Expr) -> Result<Expr>) -> Result<Expr> {
         let mut args = Vec::new();
@@ -72,7 +91,7 @@ impl Binder<'_> {
         // ELSE has the first say in the type.
         let (mut tests, mut results, mut is_reached) = (Vec::new(), vec![null()], true);
         for arm in arms {
-            let test = self.where_reached(is_reached, |binder| match operand {
+            let test = self.branch(is_reached, |binder| match operand {
                 None => binder.condition(&arm.condition, "CASE/WHEN"),
                 Some(operand) => {
                     let value = binder.bind(&arm.condition)?;
@@ -80,12 +99,12 @@ impl Binder<'_> {
                 }
             })?;
             let is_taken = test.as_const().map(|value| *value == Datum::Bool(true));
-            results.push(self.where_reached(is_reached && is_taken != Some(false), |binder| binder.bind(&arm.result))?);
+            results.push(self.branch(is_reached && is_taken != Some(false), |binder| binder.bind(&arm.result))?);
             is_reached &= is_taken != Some(true);
             tests.push(test);
         }
         if let Some(otherwise) = otherwise {
-            results[0] = self.where_reached(is_reached, |binder| binder.bind(otherwise))?;
+            results[0] = self.branch(is_reached, |binder| binder.bind(otherwise))?;
         }
         let (mut results, ty) = self.unify(results, "CASE")?;
         let otherwise = results.remove(0);
@@ -95,7 +114,7 @@ impl Binder<'_> {
     pub(super) fn coalesce(&mut self, args: &[&Ast]) -> Result<Expr> {
         let (mut values, mut is_reached) = (Vec::new(), true);
         for arg in args {
-            let value = self.where_reached(is_reached, |binder| binder.bind(arg))?;
+            let value = self.branch(is_reached, |binder| binder.bind(arg))?;
             is_reached &= value.as_const().is_none_or(Datum::is_null);
             values.push(value);
         }
@@ -120,7 +139,7 @@ impl Binder<'_> {
     pub(super) fn connective(&mut self, op: Op, left: &Ast, right: &Ast) -> Result<Expr> {
         let (name, decisive) = if op == Op::Or { ("OR", Datum::Bool(true)) } else { ("AND", Datum::Bool(false)) };
         let left = self.condition(left, name)?;
-        let right = self.where_reached(left.as_const() != Some(&decisive), |binder| binder.condition(right, name))?;
+        let right = self.branch(left.as_const() != Some(&decisive), |binder| binder.condition(right, name))?;
         let mut parts = Vec::new();
         for side in [left, right] {
             match &side.op {

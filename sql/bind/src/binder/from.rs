@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::SystemTable;
-use sql_catalog::{Command, RelationRef, Table, pg_catalog};
+use sql_catalog::{Command, Privileges, RelationRef, Table, pg_catalog};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_parser::ROWS_FROM;
@@ -390,7 +390,7 @@ impl Binder<'_> {
             Some(RelationRef::Sequence(_)) if self.is_defining_view() => {
                 Err(SqlError::unsupported("a view of a sequence"))
             }
-            Some(RelationRef::Sequence(id)) => Ok(self.sequence_row(id, name)),
+            Some(RelationRef::Sequence(id)) => self.sequence_row(id, name),
             None => match path
                 .iter()
                 .map(String::as_str)
@@ -427,7 +427,11 @@ impl Binder<'_> {
     }
 
     /// The one row of a sequence. Nothing is logged ahead here, so `log_cnt` is 0.
-    fn sequence_row(&mut self, id: u32, name: Option<String>) -> (Rel, Item) {
+    fn sequence_row(&mut self, id: u32, name: Option<String>) -> Result<(Rel, Item)> {
+        if let Some(sequence) = self.context.catalog.sequence(id) {
+            self.roles().require(sequence.securable(), Privileges::SELECT)?;
+        }
+
         let read = |effect, ty: PgType| {
             Expr::new(Op::Effect(effect), vec![Expr::constant(Datum::Oid(id), PgType::Regclass)], ty)
         };
@@ -439,7 +443,8 @@ impl Binder<'_> {
         let ids: Vec<ColumnId> = values.iter().map(|value| self.new_column(value.ty.clone())).collect();
         let columns = self.named_columns(["last_value", "log_cnt", "is_called"].map(str::to_owned).into(), &ids);
         let schema = self.context.catalog.sequence(id).and_then(|sequence| self.schema_name(sequence.schema_id));
-        (Rel::default().map(ids.into_iter().zip(values).collect()), Item { name, schema, columns, ..Item::default() })
+        let rel = Rel::default().map(ids.into_iter().zip(values).collect());
+        Ok((rel, Item { name, schema, columns, ..Item::default() }))
     }
 
     pub(super) fn system_scan(&mut self, table: &'static SystemTable) -> Result<(Rel, Item)> {

@@ -21,7 +21,7 @@ impl Binder<'_> {
         let mut query = self.where_reached(kind != SubqueryKind::Exists, |binder| binder.inner_query(source))?;
         let ty = match (kind, &query.outputs[..]) {
             (SubqueryKind::Exists, _) => {
-                query.outputs.clear();
+                self.discarded_columns.extend(query.outputs.drain(..).flat_map(|output| output.expr.columns()));
                 PgType::Bool.into()
             }
             (SubqueryKind::Array, [only]) if only.expr.ty.is_nested_in_arrays() => {

@@ -74,7 +74,11 @@ pub(super) fn bind(
     let mut change = Box::new(BoundChange::bind_checked(&target.written, set.map(|_| assignments), binder)?);
 
     let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
-    let used = inputs.iter().chain(returning.iter().flat_map(|returning| &returning.used)).copied().collect();
+    let used = inputs
+        .union(&binder.discarded_columns)
+        .chain(returning.iter().flat_map(|returning| &returning.used))
+        .copied()
+        .collect();
     let seen_by = select_if(target.require_reading(&used)?);
 
     let Target { written, rel, row } = target;

@@ -38,7 +38,8 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
 
     let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
     let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
-    let seen_by = select_if(target.require_reading(&exprs.flat_map(Expr::columns).collect())?);
+    let used = exprs.flat_map(Expr::columns).chain(binder.discarded_columns.iter().copied()).collect();
+    let seen_by = select_if(target.require_reading(&used)?);
     binder.roles().require_on_columns(
         &table,
         &[],
