@@ -6,7 +6,7 @@ use sql_bind::tree::{EvalContext, Expr, Op, Traits};
 use sql_catalog::{IndexDescriptor, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_types::Datum;
+use sql_types::{CastContext, Datum};
 use txn::LockStrength;
 
 use crate::codec::{index_entries, is_indexed};
@@ -22,15 +22,19 @@ pub(super) struct Computed {
     pub value: Expr,
     /// Evaluates `value` if that calls routines.
     calls: Option<Projection>,
+    /// Set if `value` casts to a domain.
+    unchecked: Option<Box<Computed>>,
 }
 
 impl Computed {
     pub fn all(values: Vec<(usize, Expr)>, columns: &[ColumnInfo]) -> Vec<Computed> {
-        let computed = |(position, value): (usize, Expr)| {
-            let projection = || Projection::new((0..columns.len()).collect(), vec![value.clone()], columns);
-            Computed { position, calls: value.traits.has(Traits::WAITS).then(projection), value }
-        };
-        values.into_iter().map(computed).collect()
+        values.into_iter().map(|(position, value)| Computed::new(position, value, columns)).collect()
+    }
+
+    fn new(position: usize, value: Expr, columns: &[ColumnInfo]) -> Computed {
+        let unchecked = without_domain_checks(&value).map(|value| Box::new(Computed::new(position, value, columns)));
+        let projection = || Projection::new((0..columns.len()).collect(), vec![value.clone()], columns);
+        Computed { position, calls: value.traits.has(Traits::WAITS).then(projection), value, unchecked }
     }
 
     pub fn calls_routines(&self) -> bool {
@@ -38,9 +42,12 @@ impl Computed {
     }
 
     pub fn checks_domain(&self) -> bool {
-        let mut found = false;
-        self.value.walk(&mut |part| found |= matches!(part.op, Op::Constrain(_)));
-        found
+        self.unchecked.is_some()
+    }
+
+    /// Itself, or its form for a row that has already passed its casts to domains.
+    pub fn form(&self, checks_domains: bool) -> &Computed {
+        self.unchecked.as_deref().filter(|_| !checks_domains).unwrap_or(self)
     }
 
     /// Whether two rows differ in one of its inputs.
@@ -61,13 +68,27 @@ impl Computed {
     }
 }
 
+/// The same value without its domain checks, if it has any.
+fn without_domain_checks(value: &Expr) -> Option<Expr> {
+    let mut has_check = false;
+    value.walk(&mut |part| has_check |= matches!(part.op, Op::Constrain(_)));
+
+    let mut value = has_check.then(|| value.clone())?;
+    value.walk_mut(&mut |part| {
+        if matches!(part.op, Op::Constrain(_)) {
+            part.op = Op::Cast(CastContext::Explicit);
+        }
+        let rebuilt = Expr::new(part.op.clone(), std::mem::take(&mut part.args), part.ty.clone());
+        part.traits = rebuilt.traits;
+        part.args = rebuilt.args;
+    });
+    Some(value)
+}
+
 /// Whether the index entries of stored rows are computed as the table's owner rather than as the current user.
-/// `checks_domain` says that an expression casts to a domain, whose functions have no stored path or scope.
-pub(super) fn indexes_run_as_owner(running: &Running, table: &Table, checks_domain: bool) -> bool {
+/// REQUIRES: no domain is checked.
+pub(super) fn indexes_run_as_owner(running: &Running, table: &Table) -> bool {
     let steps_down = Actor::AtMostOwner(table).role(&running.catalog, &running.view) == table.owner;
-    if checks_domain {
-        return steps_down;
-    }
     (steps_down || is_safe_for_peer(running, table)) && !excludes_owner(running, table)
 }
 

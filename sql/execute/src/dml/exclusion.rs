@@ -123,7 +123,7 @@ impl<'r> ExclusionCheck<'r> {
     async fn candidates(&self, running: &Running, rows: Vec<(Bytes, Row)>) -> Result<Vec<Candidate>, SqlError> {
         let mut candidates = Vec::new();
         for (at, (key, mut row)) in rows.into_iter().enumerate() {
-            self.rules.compute_virtual(running, &mut row).await?;
+            self.rules.recompute_virtual(running, &mut row).await?;
             let values = values_at(&row, &self.positions);
             if is_indexed(&self.rules.table, self.index, &row)
                 && (self.index.nulls_not_distinct || !values.iter().any(Datum::is_null))
@@ -185,7 +185,7 @@ impl<'r> ExclusionCheck<'r> {
         }
 
         while let Some((key, mut other)) = search.next(running, kind).await? {
-            self.rules.compute_virtual(running, &mut other).await?;
+            self.rules.recompute_virtual(running, &mut other).await?;
             let values = values_at(&other, &self.positions);
             // The row is read after its entry, and may have left a partial index since.
             if is_indexed(&self.rules.table, self.index, &other)

@@ -211,7 +211,7 @@ impl Rules {
         {
             Box::pin(self.compute_virtual_as_owner(running, row)).await?;
         } else {
-            self.fill_virtual(running, row).await?;
+            self.fill_virtual(running, row, true).await?;
         }
         Ok(if is_outside { Admission::OutsidePartition } else { Admission::Admitted })
     }
@@ -240,15 +240,25 @@ impl Rules {
 
     /// Computes the index predicates and expressions of a stored row, as the table's owner where that is safe.
     pub async fn compute_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+        if self.indexes_call_routines() && self.virtual_columns().any(Computed::checks_domain) {
+            // A domain's functions have no stored path or scope, so the user could redirect their names.
+            let context = Box::new(Actor::AtMostOwner(&self.table).context(running)?);
+            return Box::pin(self.fill_virtual(&context, row, true)).await;
+        }
+        self.recompute_virtual(running, row).await
+    }
+
+    /// The same for a row that the indexes have already accepted. It calls no function of a domain.
+    pub(super) async fn recompute_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         if self.indexes_call_routines() {
             return Box::pin(self.compute_virtual_as_owner(running, row)).await;
         }
-        self.fill_virtual(running, row).await
+        self.fill_virtual(running, row, true).await
     }
 
     async fn compute_virtual_as_owner(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
         let user = running.view.user().id;
-        let decide = || indexes_run_as_owner(running, &self.table, self.virtual_columns().any(Computed::checks_domain));
+        let decide = || indexes_run_as_owner(running, &self.table);
         let switches = user != self.table.owner
             && match *self.index_role.get_or_init(|| (user, decide())) {
                 (known, switches) if known == user => switches,
@@ -257,7 +267,7 @@ impl Rules {
 
         let actor = if switches { Actor::Owner(&self.table) } else { Actor::CurrentUser };
         let context = actor.context(running)?;
-        self.fill_virtual(&context, row).await
+        self.fill_virtual(&context, row, false).await
     }
 
     fn virtual_columns(&self) -> impl Iterator<Item = &Computed> {
@@ -270,9 +280,9 @@ impl Rules {
 
     /// An expression stays NULL if the row is not in its index, because the predicate may exist to exclude rows for which
     /// the expression fails.
-    async fn fill_virtual(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+    async fn fill_virtual(&self, running: &Running, row: &mut [Datum], checks_domains: bool) -> Result<(), SqlError> {
         for column in &self.predicates {
-            column.fill(running, row).await?;
+            column.form(checks_domains).fill(running, row).await?;
         }
 
         for column in &self.index_expressions {
@@ -282,7 +292,7 @@ impl Rules {
                 .iter()
                 .any(|index| self.is_part_of(column, index) && is_indexed(&self.table, index, row))
             {
-                column.fill(running, row).await?;
+                column.form(checks_domains).fill(running, row).await?;
             } else {
                 row[column.position] = Datum::Null;
             }
@@ -294,7 +304,7 @@ impl Rules {
     /// user functions has other entries for them.
     pub(super) async fn recompute_old(&self, running: &Running, mut rows: Vec<&mut [Datum]>) -> Result<(), SqlError> {
         for row in &mut rows {
-            self.compute_virtual(running, row).await?;
+            self.recompute_virtual(running, row).await?;
         }
 
         let calls_functions =
