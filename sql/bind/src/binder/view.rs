@@ -264,7 +264,11 @@ impl Binder<'_> {
         }
         let (Query { rel, outputs }, lockable) = self.view_in_from(view.id, definition, lock)?;
         let (computed, item) = self.columns_of_view(view, outputs)?;
-        let rel = if view.has_option("security_barrier") { rel.then(Node::Barrier) } else { rel };
+
+        // A read from before a grant verifies only the rows that the view shows, so its conditions must see no others.
+        let catalog = self.context.catalog;
+        let hides_past = catalog.has_later_privileges && catalog.rechecks_policies;
+        let rel = if hides_past || view.has_option("security_barrier") { rel.then(Node::Barrier) } else { rel };
         Ok((rel.map(computed), Item { lockable, ..item }))
     }
 

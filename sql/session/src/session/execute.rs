@@ -425,7 +425,7 @@ impl Session {
             }
             self.handle().await?;
             let planned = self.current_plan(prepared).await?;
-            if self.starts_rechecking(&planned.tables, planned.calls_routines).await? {
+            if self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
                 continue;
             }
 

@@ -151,7 +151,8 @@ impl Host for Session {
                     Some(cached) => cached.clone(),
                     None => NestedPlan::make(self, statement, &variables(), catalog).await?,
                 };
-                if self.starts_rechecking(&plan.tables, plan.executable.planned.calls_routines).await? {
+                let planned = &plan.executable.planned;
+                if self.starts_rechecking(&plan.tables, &planned.past_reads, planned.calls_routines).await? {
                     continue;
                 }
                 if plan.tables.is_empty() || self.open.as_of.is_some() {

@@ -122,7 +122,7 @@ impl Session {
     ) -> Result<Arc<Planned>, SqlError> {
         loop {
             let planned = self.plan(statement, given).await?;
-            if !self.starts_rechecking(&planned.tables, planned.calls_routines).await? {
+            if !self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
                 return Ok(planned);
             }
         }

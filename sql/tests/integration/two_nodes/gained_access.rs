@@ -103,6 +103,7 @@ fn new_access_covers_only_the_rows_that_are_still_there() {
 
         values_are_lost_in_many_ways(&mut test).await;
         unrelated_changes_do_not_matter(&mut test).await;
+        conditions_see_only_the_rows_of_a_new_view(&mut test).await;
     });
 }
 
@@ -135,6 +136,17 @@ async fn values_are_lost_in_many_ways(test: &mut Fixture) {
     test.start("COMMIT; ANALYZE t").await;
     test.change("ALTER TABLE t DROP body; ALTER TABLE t OWNER TO @").await;
     assert_eq!(test.past("SELECT histogram_bounds::text FROM pg_stats").await, "");
+}
+
+async fn conditions_see_only_the_rows_of_a_new_view(test: &mut Fixture) {
+    test.start("CREATE TABLE shown AS SELECT 1 n; CREATE VIEW v AS SELECT t.* FROM t JOIN shown ON id + n = 2").await;
+    test.change(&format!("{DELETE}; GRANT SELECT ON v TO @")).await;
+
+    // The cast's error would quote the deleted row.
+    assert_eq!(
+        test.past("SELECT body FROM (SELECT * FROM v WHERE replace(body, 'open', '1')::int = 1) s").await,
+        "open"
+    );
 }
 
 async fn unrelated_changes_do_not_matter(test: &mut Fixture) {

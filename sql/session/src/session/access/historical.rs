@@ -124,6 +124,17 @@ impl HistoricalAccess {
         }
     }
 
+    /// Whether one of these reads relies on new access to a view.
+    pub(super) fn has_gained_view(
+        &self,
+        planned: &Catalog,
+        session: &SessionBase,
+        reads: &[Arc<RelationRead>],
+    ) -> bool {
+        let change = AccessChange { past: &self.past, planned, current: &self.current, session };
+        reads.iter().any(|read| read.table.is_plain_view() && change.gained(read).is_some())
+    }
+
     /// Whether a table and its descendants have the same values now. Needs no memory for their rows.
     pub(super) async fn is_unchanged(
         &mut self,

@@ -26,11 +26,12 @@ use crate::session::Session;
 const FOLLOWER_ROWS_MAX: usize = 1_000;
 
 impl Session {
-    /// Makes a historical transaction test policies at the present time too, if a plan that uses these relations may
-    /// need that. Returns whether the statement must be planned again.
+    /// Makes a historical transaction test policies at the present time too, and treat views as security barriers, if
+    /// a plan may need either. Returns whether the statement must be planned again.
     pub(in crate::session) async fn starts_rechecking(
         &mut self,
         used: &[u32],
+        reads: &[Arc<RelationRead>],
         calls_routines: bool,
     ) -> Result<bool, SqlError> {
         let Some(handle) = self.open.handle.as_mut().filter(|handle| !handle.catalog.rechecks_policies) else {
@@ -44,6 +45,7 @@ impl Session {
 
         // The tables that a routine reads are known only when it runs.
         let is_needed = (guards.calls_routines && calls_routines)
+            || access.has_gained_view(&handle.catalog, session, reads)
             || Box::pin(access.first_changed(&self.shared, &handle.transaction, &guards.relations)).await?.is_some();
         if is_needed {
             let mut catalog = Catalog::clone(&handle.catalog);
