@@ -32,6 +32,10 @@ const CREDIT_MAX: Duration = Duration::from_millis(5);
 const STANDBY: f64 = 0.1;
 /// A role's demand exceeds its use by this multiple of it, but by at most one CPU.
 const GROWTH: f64 = 3.0;
+/// The fraction of its nominal share that a role keeps, however little CPU time the node's SQL work gets.
+const SHARE_MIN: f64 = 0.2;
+/// A role with this many statements waiting, on average, is starved.
+const FULL_PRESSURE: f64 = 0.5;
 /// The lowest rate, in CPUs.
 const RATE_MIN: f64 = 0.05;
 
@@ -190,11 +194,22 @@ fn assign_rates(cpus: f64, mut accounts: Vec<&mut Account>) {
         parts.push(part);
     }
 
-    for (account, part) in accounts.into_iter().zip(parts) {
+    let total_use: f64 = accounts.iter().map(|account| account.average).sum();
+    let mut by_use = Vec::from_iter(accounts.into_iter().zip(parts));
+    by_use.sort_by(|(left, _), (right, _)| (left.average / left.weight).total_cmp(&(right.average / right.weight)));
+
+    // How much the roles that use less than the next one wait, from 0 to 1.
+    let mut pressure: f64 = 0.0;
+    for (account, part) in by_use {
         let by_weight = cpus * account.weight / total_weight;
         // The estimated demands of many small roles would otherwise keep most of a large node idle.
         let idle = capacity - (total_runnable - account.runnable()) - 1.0;
-        account.rate = Some((part + unassigned).max(by_weight).max(idle).clamp(RATE_MIN, capacity));
+        let nominal = (part + unassigned).max(by_weight).max(idle);
+
+        // Replication and other processes take CPU time too. Under pressure, the roles divide what they really get.
+        let actual = by_weight * (total_use / cpus).clamp(SHARE_MIN, 1.0);
+        account.rate = Some((nominal + (actual - nominal) * pressure).clamp(RATE_MIN, capacity));
+        pressure = pressure.max(account.waiting / FULL_PRESSURE).min(1.0);
     }
 }
 

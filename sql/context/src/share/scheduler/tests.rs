@@ -57,3 +57,14 @@ fn a_starved_role_claims_its_share_by_waiting() {
     scheduler.note_wait(2, WAIT_SPAN / 2);
     assert_eq!(scheduler.cpus_of(1, now + PLAN_INTERVAL).unwrap().1, 1.0);
 }
+
+#[test]
+fn roles_divide_what_other_processes_leave() {
+    let (scheduler, now) = (Scheduler::new(8), Instant::now());
+    scheduler.charge(1, 100, AVERAGE_SPAN * 4, now);
+    scheduler.charge(2, 100, Duration::ZERO, now);
+    scheduler.note_wait(2, WAIT_SPAN);
+
+    let (used, rate) = scheduler.cpus_of(1, now + PLAN_INTERVAL).unwrap();
+    assert!((rate - used / 2.0).abs() < 0.01, "{rate} of {used}");
+}
