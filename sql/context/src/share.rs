@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use sql_error::SqlError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use limit::{Limit, SHARED_WITH, UNLIMITED, is_role_limit};
+pub use limit::{Limit, SHARED_WITH, UNLIMITED, is_role_limit, refuse_in_session};
 use scheduler::Scheduler;
 
 use crate::User;

@@ -172,7 +172,10 @@ pub(crate) fn apply_options(
         let is_repeated =
             options[..at].iter().any(|earlier| std::mem::discriminant(earlier) == std::mem::discriminant(option));
         match option {
-            RoutineOption::Setting(change) => change_settings(ddl, &mut routine.settings, change)?,
+            RoutineOption::Setting(change) => {
+                change_settings(ddl, &mut routine.settings, change)?;
+                routine.settings.iter().try_for_each(|(name, _)| sql_context::share::refuse_in_session(name))?;
+            }
             _ if is_repeated => return Err(SqlError::syntax("conflicting or redundant options")),
             RoutineOption::Body(body) => ddl.host.check_strings(body).map(|()| routine.body.clone_from(body))?,
             RoutineOption::Language(_) | RoutineOption::StandardBody { .. } => {}

@@ -47,7 +47,14 @@ fn only_superusers_change_limits() {
     with_limit("weight = 7", async |_nodes, mut admin, mut app| {
         fails(&mut app, "SET role_limit.weight = 9", "42501").await;
         passes(&mut admin, "GRANT SET ON PARAMETER role_limit.weight TO app").await;
-        passes(&mut app, "SET role_limit.weight = 9; CREATE USER child").await;
+        fails(&mut app, "SET role_limit.weight = 9", "55P02").await;
+        fails(
+            &mut admin,
+            "CREATE FUNCTION f() RETURNS int LANGUAGE sql SET role_limit.weight = 9 AS 'SELECT 1'",
+            "55P02",
+        )
+        .await;
+        passes(&mut app, "CREATE USER child").await;
         for sql in [
             "ALTER ROLE app SET role_limit.weight = 9",
             "ALTER ROLE app RESET role_limit.weight",
@@ -157,7 +164,7 @@ fn definitions_of_other_sessions_count() {
 fn statement_time_has_no_way_out() {
     const SCHEMA: &str = "CREATE TABLE t (k int); GRANT ALL ON t TO app;
         CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET statement_timeout = 0
-            SET role_limit.statement_time = 0 AS 'BEGIN LOOP END LOOP; END';
+            AS 'BEGIN LOOP END LOOP; END';
         CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION slow()";
     with_limit("statement_time = 100", async |_nodes, mut admin, mut app| {
         passes(&mut admin, SCHEMA).await;

@@ -2,6 +2,7 @@
 
 use sql_context::Row;
 use sql_context::settings::Definition;
+use sql_context::share::is_role_limit;
 use sql_types::{Datum, PgType};
 
 use super::row_builder::{Rows, optional, text};
@@ -49,7 +50,8 @@ pub fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
             optional(Some(known.unit).filter(|unit| !unit.is_empty())),
             text("Settings"),
             text(known.description()),
-            text(known.context),
+            // Clients expect SET to work in the context `superuser`, and it refuses role limits.
+            text(if is_role_limit(known.name) { "superuser-backend" } else { known.context }),
             text(known.vartype),
             text(source),
             optional(least),

@@ -31,6 +31,17 @@ pub fn is_role_limit(name: &str) -> bool {
     name == SHARED_WITH || Limit::ALL.iter().any(|limit| limit.name() == name)
 }
 
+/// Refuses a limit as a setting of a session or a routine, where it would have no effect.
+///
+/// # Errors
+/// 55P02.
+pub fn refuse_in_session(name: &str) -> Result<(), SqlError> {
+    if !is_role_limit(&name.to_ascii_lowercase()) {
+        return Ok(());
+    }
+    Err(SqlError::new("55P02", format!("parameter \"{name}\" can only be set with ALTER ROLE")))
+}
+
 impl Limit {
     /// All limits, in the order of their discriminants.
     pub const ALL: [Limit; 6] = [

@@ -20,6 +20,7 @@ impl Session {
         let (catalog, settings, is_role) = (self.catalog(), &mut self.settings, name.eq_ignore_ascii_case("role"));
         if !names_user(name) {
             catalog.check_setting(&settings.base, name, "")?;
+            sql_context::share::refuse_in_session(name)?;
             if let Some(value) = value.filter(|_| name.eq_ignore_ascii_case("default_text_search_config")) {
                 catalog.check_text_search_setting(&settings.base, value)?;
             }
