@@ -77,6 +77,8 @@ pub enum Namespace {
     Object = b'c',
     Database = b'd',
     Extension = b'e',
+    /// The separately locked entries of a database or a role.
+    Entry = b'p',
     Routine = b'f',
     /// Includes types, since relations have row types.
     Relation = b'r',

@@ -12,6 +12,7 @@
 
 mod budget;
 mod claims;
+mod entries;
 mod merge;
 
 use std::collections::BTreeSet;
@@ -175,6 +176,9 @@ impl CatalogWriter {
 
         let mut wanted = Claims::default();
         ids.iter().for_each(|id| wanted.extend(Claims::of_change(&self.base, &catalog, *id)));
+        if entries::has_entries(&self.base, id) && !self.manager.has_entry_locks() {
+            wanted.add(Resource::Object(id), LockStrength::NoKeyUpdate);
+        }
         match &mut self.gathered {
             Some(gathered) => gathered.extend(wanted),
             None => self.acquire(transaction, wanted).await?,
@@ -309,11 +313,7 @@ impl CatalogWriter {
                 objects.push((id, newest.descriptor(id)));
                 continue;
             };
-            if let (Some(Descriptor::Table(table)), Some(old), Some(new)) =
-                (own.as_deref(), self.base.table(id), newest.table(id))
-                && merge::only_adds_indexes(old, table)
-            {
-                let merged = Descriptor::Table(Box::new(merge::add_indexes(old, table, new)));
+            if let Some(merged) = own.as_deref().and_then(|ours| merge_changes(&self.base, ours, newest)) {
                 *own = Some(Arc::new(merged.clone()));
                 objects.push((id, Some(merged)));
             }
@@ -408,6 +408,17 @@ impl Committed {
         }
         Ok(())
     }
+}
+
+/// Combines a transaction's version of an object with the newest one, if their locks let both change it.
+fn merge_changes(base: &Catalog, ours: &Descriptor, newest: &Catalog) -> Option<Descriptor> {
+    let id = ours.id();
+    let Descriptor::Table(table) = ours else {
+        return entries::merge(base.descriptor(id)?, ours, newest.descriptor(id)?);
+    };
+
+    let (old, new) = (base.table(id)?, newest.table(id)?);
+    merge::only_adds_indexes(old, table).then(|| Descriptor::Table(Box::new(merge::add_indexes(old, table, new))))
 }
 
 fn concurrent_change(what: &str) -> SqlError {

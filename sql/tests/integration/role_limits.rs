@@ -215,3 +215,34 @@ fn old_versions_that_sessions_keep_are_limited() {
         passes(&mut app, &rewrite(0)).await;
     });
 }
+
+#[test]
+fn open_changes_to_a_roles_own_defaults_hold_up_nobody() {
+    const DEFAULTS: &str = "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO guest";
+    const OWN: &str = "ALTER ROLE app SET work_mem = '5MB'; ALTER ROLE app PASSWORD 'new'; CREATE TEMP TABLE t ()";
+    const REVOKES: &str = "REVOKE CREATE ON DATABASE postgres FROM guest; REVOKE team FROM app;
+        ALTER ROLE app NOLOGIN; ALTER ROLE app SET role_limit.weight = 1";
+    const MERGED: &str = "weight = 1 AND NOT pg_has_role('app', 'team', 'member')
+        AND NOT has_database_privilege('guest', 'postgres', 'create')
+        AND (SELECT count(*) = 2 FROM pg_default_acl)
+        AND (SELECT 'work_mem=5MB' = ANY (rolconfig) FROM pg_roles WHERE rolname = 'app')
+        AND (SELECT rolpassword IS NOT NULL AND NOT rolcanlogin FROM pg_authid WHERE rolname = 'app')";
+
+    for is_admin_first in [true, false] {
+        with_limit("weight = 7", async |nodes, mut admin, mut app| {
+            passes(&mut admin, "CREATE ROLE guest; GRANT CREATE ON DATABASE postgres TO guest").await;
+            passes(&mut app, &format!("BEGIN; {DEFAULTS}; {OWN}")).await;
+
+            let mut far = session(&nodes[1]).await;
+            passes(&mut far, "SET lock_timeout = '1s'").await;
+            fails(&mut far, "ALTER ROLE app SET work_mem = '6MB'", "55P03").await;
+            fails(&mut far, "REVOKE ALL ON DATABASE postgres FROM guest; DROP ROLE guest", "55P03").await;
+            passes(&mut far, &format!("BEGIN; {DEFAULTS}; {REVOKES}")).await;
+
+            for committer in if is_admin_first { [&mut far, &mut app] } else { [&mut app, &mut far] } {
+                passes(committer, "COMMIT").await;
+            }
+            assert_app(&mut admin, MERGED).await;
+        });
+    }
+}

@@ -56,6 +56,9 @@ pub trait CatalogPeers: Send + Sync {
     /// Whether `Feature::OBJECT_LOCKS` is open, so that no node runs the previous release.
     fn has_object_locks(&self) -> bool;
 
+    /// Whether all nodes merge concurrent changes to different entries of a database or a role.
+    fn has_entry_locks(&self) -> bool;
+
     /// Whether all nodes grant table locks in the order of the stored list.
     fn has_lock_queue(&self) -> bool;
 
@@ -94,6 +97,10 @@ impl CatalogManager {
     /// See [`CatalogPeers::has_object_locks`].
     pub fn has_object_locks(&self) -> bool {
         self.peers().is_some_and(|peers| peers.has_object_locks())
+    }
+
+    pub(crate) fn has_entry_locks(&self) -> bool {
+        self.peers().is_some_and(|peers| peers.has_entry_locks())
     }
 
     /// Returns the newest catalog, which stays so until the transaction ends. Its commit creates the next version.

@@ -42,7 +42,7 @@ fn catalog_keys() {
 
     golden.bytes("object lock", keys::object_lock_key(ID));
     for (label, namespace) in
-        golden::variants!(Namespace: Database, Extension, Routine, Relation, Schema, Role, Statistics, Object)
+        golden::variants!(Namespace: Database, Extension, Routine, Relation, Schema, Role, Statistics, Object, Entry)
     {
         golden.bytes(label, keys::name_lock_key(namespace, ID, "t"));
     }

@@ -7,12 +7,14 @@
 //! | `NoKeyUpdate` | a changed object | change it |
 //! | `Exclusive` | an object that is dropped, or changed so that references break | change or reference it |
 //! | `Exclusive` | a new name | take it |
+//! | `Exclusive` | a changed [entry](super::entries), whose descriptor counts as referenced | change that entry |
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use txn::LockStrength;
 
+use super::entries::{Split, has_entries};
 use super::merge::{is_same_definition, only_adds_indexes};
 use crate::dependency::{ObjectAddress, Part};
 use crate::mutation::{self, Mutant};
@@ -22,7 +24,7 @@ use crate::{Catalog, Descriptor, RelationRef, TableDescriptor, keys};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Resource {
     Object(u32),
-    /// A name, by the key of its lock.
+    /// A name or an entry, by the key of its lock.
     Name(Bytes),
 }
 
@@ -33,7 +35,7 @@ pub(super) struct Claims(imbl::OrdMap<Resource, LockStrength>);
 impl Claims {
     /// The locks for changing an object from its state in `base` to that in `changed`.
     pub fn of_change(base: &Catalog, changed: &Catalog, id: u32) -> Claims {
-        let mut claims = Claims::default();
+        let mut claims = Claims::of_entries(base, changed, id).unwrap_or_default();
         if let Some(strength) = strength_of_change(base, changed, id) {
             claims.add(Resource::Object(id), strength);
         }
@@ -63,6 +65,22 @@ impl Claims {
             }
         }
         claims
+    }
+
+    /// The locks for the changed entries of a database or a role.
+    fn of_entries(base: &Catalog, changed: &Catalog, id: u32) -> Option<Claims> {
+        let (old, new) = split_versions(base, changed, id)?;
+        let entries = new.changed_since(&old);
+        let mut claims = Claims::default();
+        for entry in &entries {
+            claims.add(Resource::Name(keys::name_lock_key(keys::Namespace::Entry, id, entry)), LockStrength::Exclusive);
+        }
+
+        // That another entry names a role does not keep the role from being dropped: that entry is not locked.
+        for role in new.roles_added_to(old, &entries).into_iter().filter(|role| base.role(*role).is_some()) {
+            claims.add(Resource::Object(role), LockStrength::KeyShare);
+        }
+        Some(claims)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -134,8 +152,19 @@ fn is_unchanged(old: &Catalog, new: &Catalog, id: u32) -> bool {
     }
 }
 
+fn split_versions(base: &Catalog, changed: &Catalog, id: u32) -> Option<(Split, Split)> {
+    if !has_entries(base, id) {
+        return None;
+    }
+    Split::of(base.descriptor(id)?).zip(Split::of(changed.descriptor(id)?))
+}
+
 /// `None` for a new object.
 fn strength_of_change(base: &Catalog, changed: &Catalog, id: u32) -> Option<LockStrength> {
+    if split_versions(base, changed, id).is_some_and(|(old, new)| old.rest == new.rest) {
+        return Some(LockStrength::KeyShare);
+    }
+
     Some(match (base.descriptor(id)?, changed.descriptor(id)) {
         (Descriptor::Table(old), Some(Descriptor::Table(new)))
             if only_adds_indexes(&old, &new) && base.has_same_children(changed, id) =>

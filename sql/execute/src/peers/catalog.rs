@@ -13,6 +13,8 @@ use txn::TxnId;
 use super::Peers;
 
 const LOCK_QUEUE: Feature = Feature::v6("a queue for table locks");
+/// An older node would fail its own change of the same database or role with 40001, instead of waiting.
+const ENTRY_LOCKS: Feature = Feature::v6("locks on single settings and default privileges");
 
 impl CatalogPeers for Peers {
     fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)> {
@@ -21,6 +23,10 @@ impl CatalogPeers for Peers {
 
     fn has_object_locks(&self) -> bool {
         self.network.require(Feature::OBJECT_LOCKS).is_ok()
+    }
+
+    fn has_entry_locks(&self) -> bool {
+        self.network.require(ENTRY_LOCKS).is_ok()
     }
 
     fn has_lock_queue(&self) -> bool {
