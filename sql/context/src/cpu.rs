@@ -43,6 +43,7 @@ pub struct SessionMeter {
     reported_at: Option<Instant>,
     unreported: Duration,
     since_ticket: Duration,
+    /// Kept until it is due. Otherwise a short `statement_timeout` would skip the queue.
     ticket: Option<Ticket>,
 }
 
@@ -117,6 +118,11 @@ impl SessionMeter {
         }
     }
 
+    fn pending_ticket(&mut self) -> Option<Ticket> {
+        self.ticket = self.ticket.filter(|ticket| next_step(&self.share, *ticket).is_some());
+        self.ticket
+    }
+
     fn is_interrupted(&self) -> bool {
         self.activity.termination.is_cancelled()
             || self.activity.state.lock().running.as_ref().is_some_and(|token| token.is_cancelled())
@@ -148,7 +154,7 @@ pub fn must_yield() -> bool {
 ///
 /// REQUIRES: the caller holds no latch, and no mutex that sessions share.
 pub async fn pause() {
-    if let Some(ticket) = METER.with_borrow_mut(|meter| meter.as_mut()?.ticket.take()) {
+    if let Some(ticket) = METER.with_borrow_mut(|meter| meter.as_mut()?.pending_ticket()) {
         Box::pin(wait_for(ticket)).await;
     }
 }
@@ -178,7 +184,7 @@ pub(crate) fn pause_blocking(is_stopped: impl Fn() -> bool) {
     METER.with_borrow_mut(|meter| {
         let Some(meter) = meter else { return };
         meter.count();
-        if let Some(ticket) = meter.ticket.take() {
+        if let Some(ticket) = meter.pending_ticket() {
             block(&meter.share, ticket, is_stopped);
         }
         meter.thread_time = Some(thread_time());
@@ -207,3 +213,6 @@ fn thread_time() -> Duration {
     unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
+
+#[cfg(test)]
+mod tests;
