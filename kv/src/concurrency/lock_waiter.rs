@@ -201,7 +201,10 @@ impl LockWaiter<'_> {
         // A lock that a client has asked for by name is not taken from it by whoever has the higher priority.
         // Neither is a lock on a system key: schema changes wait for each other there.
         let is_system = blocked.key.starts_with(&[kv_types::keys::SYSTEM]);
-        let may_outrank = !push_to.is_min() || (holder.holding.replicated == LockStrength::None && !is_system);
+        let may_outrank = !push_to.is_min()
+            || (holder.holding.replicated == LockStrength::None
+                && !is_system
+                && may_abort_for(&self.queued.request, &blocked.key));
         let push = PushTxn {
             pushee: holder.txn.clone(),
             pusher: self.queued.request.txn.clone().filter(|_| may_outrank),
@@ -400,6 +403,17 @@ fn push_target(request: &LockRequest, holder: &LockHolder) -> Timestamp {
         LockAccess::Lock(_) | LockAccess::Claim(_) => None,
     });
     reads.collect::<Option<Vec<_>>>().and_then(|reads| reads.into_iter().max()).unwrap_or(Timestamp::MIN)
+}
+
+/// Whether a request wants more of a key than a foreign key check does, which needs no right to write the parent.
+fn may_abort_for(request: &LockRequest, key: &Bytes) -> bool {
+    request.spans.iter().any(|span| {
+        let has_key = match &span.end {
+            Some(end) => span.start <= *key && (end.is_empty() || key < end),
+            None => span.start == *key,
+        };
+        has_key && span.access.strength() > LockStrength::KeyShare
+    })
 }
 
 /// Takes the noted wait back when it is over, however it ends.

@@ -244,10 +244,14 @@ impl Evaluation<'_> {
             return Ok(self.abort_pushee(pushee, found));
         }
         // A commit verifies its checks again after each push, at every level, and might never catch up.
-        let yields = (push.non_blocking || !is_serializable) && !found.as_ref().is_some_and(|record| record.committing);
+        // So it yields only to the highest priority, which no client can ask for.
+        let yields = match found.as_ref().is_some_and(|record| record.committing) {
+            true => push.pusher.as_ref().is_some_and(|pusher| pusher.priority == u32::MAX),
+            false => outranked || push.non_blocking || !is_serializable,
+        };
         // Not to ahead of the clock, where the end of a reader's uncertainty may lie: the next lease would begin below, and nobody may
         // commit there yet. The pusher comes again.
-        if !wants_end && (outranked || yields) && push.push_to <= self.stand.write {
+        if !wants_end && yields && push.push_to <= self.stand.write {
             return Ok(self.move_pushee(pushee, found, push.push_to));
         }
         let exists = found.is_some();

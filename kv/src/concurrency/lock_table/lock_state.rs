@@ -26,7 +26,7 @@ pub enum LockAccess {
 }
 
 impl LockAccess {
-    pub(super) fn strength(self) -> LockStrength {
+    pub(in crate::concurrency) fn strength(self) -> LockStrength {
         match self {
             LockAccess::Read { .. } => LockStrength::None,
             LockAccess::Lock(strength) => strength,

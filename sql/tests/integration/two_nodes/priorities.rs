@@ -46,6 +46,20 @@ fn a_writer_of_higher_priority_does_not_wait_for_the_end_of_another() {
 }
 
 #[test]
+fn a_foreign_key_check_of_higher_priority_waits_for_the_parents_writer() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        run(&mut a, &format!("{TABLE}; CREATE TABLE child (id int REFERENCES t)")).await.expect("made");
+        run(&mut a, "BEGIN; DELETE FROM t WHERE id = 1; SELECT count(*) FROM t").await.expect("written");
+
+        run(&mut b, "SET default_transaction_priority = high; SET lock_timeout = '500ms'").await.expect("set");
+        assert_eq!(run(&mut b, "INSERT INTO child VALUES (1)").await.expect_err("it waits").code, "55P03");
+        run(&mut a, "COMMIT").await.expect("not aborted");
+    });
+}
+
+#[test]
 fn modes_last_for_a_chain_and_are_set_before_its_first_query() {
     in_runtime(async {
         let [one, _two] = two_nodes().await;
