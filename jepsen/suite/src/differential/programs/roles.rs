@@ -18,6 +18,11 @@ const ADMINISTRATOR: &str = "postgres";
 /// The grammar leaves this session alone.
 const OBSERVER_SESSION: usize = 3;
 
+/// The grammar's kinds of function, without the four that its statements should never call.
+const CALLED_KINDS: usize = 26;
+/// So many programs call them all. A definition that both servers refuse would otherwise go unnoticed.
+const PROGRAMS_FOR_ALL_KINDS: usize = 100;
+
 /// The calls on Meridian in all programs so far, without the shrinker's replays.
 #[derive(Default)]
 pub(super) struct Coverage {
@@ -38,6 +43,12 @@ pub(super) struct Call {
 struct Finding {
     index: usize,
     description: String,
+}
+
+impl Coverage {
+    fn kinds(&self) -> BTreeSet<&str> {
+        self.calls.iter().map(|call| call.function.as_str()).collect()
+    }
 }
 
 impl Call {
@@ -65,6 +76,11 @@ pub(super) async fn compare(
 ) -> Result<Option<String>> {
     let Some(Finding { index, description }) = run(servers, &steps, coverage).await? else {
         ensure!(!coverage.calls.is_empty(), "Meridian has logged no call");
+        let kinds = coverage.kinds();
+        ensure!(
+            coverage.programs < PROGRAMS_FOR_ALL_KINDS || kinds.len() >= CALLED_KINDS,
+            "only {kinds:?} were called"
+        );
         return Ok(None);
     };
     steps.truncate(index + 1);
@@ -115,7 +131,7 @@ fn errors(outcome: &Outcome) -> Vec<String> {
 impl fmt::Display for Coverage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Coverage { programs, steps, calls } = self;
-        let functions = BTreeSet::from_iter(calls.iter().map(|call| &call.function)).len();
+        let functions = self.kinds().len();
         write!(
             formatter,
             "{programs} programs, {steps} steps: {functions} kinds of function, {} with their roles",
