@@ -104,7 +104,7 @@ impl Shares {
             Limit::Memory => self.query_memory_bytes.saturating_add(self.node_memory_bytes / 4),
             Limit::Definitions => self.node_memory_bytes / 8,
             Limit::TempFiles | Limit::StatementTime => UNLIMITED,
-            Limit::PreparedTransactions => 10_000,
+            Limit::PreparedTransactions | Limit::Ranges => 10_000,
             Limit::Weight => 100,
         }
     }

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kv_types::keys::table_prefix;
 use sql_bind::Binder;
 use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
+use sql_context::share::Limit;
 use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::{check_size, put_key};
@@ -48,7 +50,7 @@ pub async fn split_at(
             keys.push(Bytes::from(key));
         }
     }
-    let (cluster, mut changed) = (&ddl.node.cluster, Vec::new());
+    let (cluster, mut changed) = (ddl.node.cluster.clone(), Vec::new());
     if rows.is_empty() {
         let (start, end) = table.index_span(index);
         changed = cluster.unsplit(start, end).await?;
@@ -58,10 +60,7 @@ pub async fn split_at(
             changed.extend(cluster.unsplit(key.clone(), kv_types::keys::next(&key)).await?);
         }
     } else {
-        // Right to left: the left half keeps its leader, while the right half needs an election and a row count.
-        for key in keys.iter().collect::<BTreeSet<_>>().into_iter().rev() {
-            cluster.split_at(key.clone()).await?;
-        }
+        ddl.split(table.id, keys.iter().cloned().collect()).await?;
         changed = keys;
     }
     let formatter = KeyFormatter::new(&running.catalog, &running.view);
@@ -83,4 +82,47 @@ pub(crate) fn key_of(
         put_key(&mut columns, &value.eval(&running.eval_context())?, column.ty, part)?;
     }
     Ok(columns)
+}
+
+impl Ddl<'_> {
+    /// Starts a range at each of these keys of a table.
+    pub(crate) async fn split(&mut self, table_id: u32, keys: BTreeSet<Bytes>) -> Result<(), SqlError> {
+        let is_limited = !keys.is_empty() && !self.roles().is_superuser;
+        if is_limited {
+            Box::pin(self.check_range_limit(table_id, keys.clone())).await?;
+        }
+
+        // Right to left: the left half keeps its leader, while the right half needs an election and a row count.
+        for key in keys.into_iter().rev() {
+            self.node.cluster.split_at(key).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if new ranges would take the table's owner beyond `role_limit.ranges`.
+    async fn check_range_limit(&mut self, table_id: u32, mut starts: BTreeSet<Bytes>) -> Result<(), SqlError> {
+        let catalog = self.catalog();
+        let owner = catalog.table(table_id).map_or(self.host.settings().user().id, |table| table.owner);
+        let Some(payer) = catalog.payer_of(owner) else { return Ok(()) };
+
+        let mut prefixes = BTreeSet::new();
+        let (mut first, mut last) = (table_id, table_id);
+        for table in
+            catalog.tables().filter(|table| catalog.payer_of(table.owner).is_some_and(|own| own.id == payer.id))
+        {
+            prefixes.insert(Bytes::from(table_prefix(table.id.into())));
+            (first, last) = (first.min(table.id), last.max(table.id));
+        }
+
+        let (start, end) = (table_prefix(first.into()), table_prefix(u64::from(last) + 1));
+        for range in self.node.cluster.ranges(start.into(), end.into()).await? {
+            let prefix = prefixes.range(..=range.start.clone()).next_back();
+            if prefix.is_some_and(|prefix| range.start.starts_with(prefix)) {
+                starts.insert(range.start);
+            }
+        }
+
+        let limit = catalog.limit_of(payer, Limit::Ranges, &self.node.resources.shares);
+        if starts.len() > limit { Err(Limit::Ranges.refusal(&payer.name, limit)) } else { Ok(()) }
+    }
 }

@@ -170,10 +170,8 @@ impl Ddl<'_> {
             state.fresh.insert((table_id, index.index_id));
         }
         self.host.transaction().allow_rewind_of_loads();
-        for prefix in IndexKeys::of(table_id, index).bucket_prefixes().into_iter().skip(1).rev() {
-            self.node.cluster.split_at(prefix.into()).await?;
-        }
-        Ok(())
+        let buckets = IndexKeys::of(table_id, index).bucket_prefixes().into_iter().skip(1).map(Into::into).collect();
+        self.split(table_id, buckets).await
     }
 
     /// The same of all of a table's.

@@ -22,6 +22,8 @@ pub enum Limit {
     StatementTime,
     /// Prepared transactions in the cluster.
     PreparedTransactions,
+    /// Ranges of the role's tables, beyond which it cannot split them.
+    Ranges,
     /// The role's claim to CPU time and admission slots, relative to other roles.
     Weight,
 }
@@ -44,12 +46,13 @@ pub fn refuse_in_session(name: &str) -> Result<(), SqlError> {
 
 impl Limit {
     /// All limits, in the order of their discriminants.
-    pub const ALL: [Limit; 6] = [
+    pub const ALL: [Limit; 7] = [
         Limit::Memory,
         Limit::TempFiles,
         Limit::Definitions,
         Limit::StatementTime,
         Limit::PreparedTransactions,
+        Limit::Ranges,
         Limit::Weight,
     ];
 
@@ -61,6 +64,7 @@ impl Limit {
             Limit::Definitions => "role_limit.definitions",
             Limit::StatementTime => "role_limit.statement_time",
             Limit::PreparedTransactions => "role_limit.prepared_transactions",
+            Limit::Ranges => "role_limit.ranges",
             Limit::Weight => "role_limit.weight",
         }
     }
