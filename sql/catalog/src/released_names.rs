@@ -72,7 +72,7 @@ impl Catalog {
 
         let element = name.strip_prefix('_').unwrap_or(name);
         let release =
-            self.usable_path(session).iter().find_map(named).and_then(|ty| ReleasedNames::at(ty.named_at_version));
+            self.lookup_path(session).iter().find_map(named).and_then(|ty| ReleasedNames::at(ty.named_at_version));
         release.is_some_and(|release| release.types.lines().all(|known| known != element))
     }
 }

@@ -36,6 +36,7 @@ impl Binder<'_> {
         let mut args = vec![(None, value)];
         self.declare_row_arguments(&routines, &mut args)?;
         let Ok(Some(candidate)) = choose(&parts[0], routines, &args, false, self.context) else { return Err(missing) };
+        self.require_open_schema(candidate.0.id)?;
         self.record_routine(name, candidate.0.id);
         match self.routine_call(candidate, args) {
             Err(error) if error.code == code::UNDEFINED_FUNCTION => Err(missing),

@@ -307,6 +307,7 @@ impl Binder<'_> {
             return self.pinned_routine(&vec![ast::Ident::new(symbol_of(op))].into());
         }
         let Some(operator) = self.user_operator(&qualifier_of(op), &symbol_of(op), operands)? else { return Ok(None) };
+        self.require_open_schema(operator.id)?;
         if operator.returns_set {
             return Err(misplaced(&operator));
         }

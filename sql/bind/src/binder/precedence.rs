@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::FunctionEntry;
-use sql_catalog::{NameRules, RoutineDescriptor};
+use sql_catalog::{Catalog, NameRules, RoutineDescriptor};
 use sql_types::{PgType, Type, cast_context};
-use sqlparser::ast::FunctionArg;
 
 use super::call::{EFFECTS, PARAMETERS, is_built_in, operator_named};
 use super::routine::choose;
@@ -27,25 +26,19 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// In an index, refuses a call that would reach another function because this writer lacks USAGE on a schema.
-    pub(super) fn check_skipped_schemas(&mut self, parts: &[String], args: &[FunctionArg]) -> Result<()> {
-        let rules = self.name_rules();
-        let ([name], true) = (parts, rules.are_for_index()) else { return Ok(()) };
+    /// Whether functions and operators are also found in schemas without USAGE, so that all writers of an index agree.
+    pub(super) fn searches_closed_schemas(&self) -> bool {
+        self.rights.checks_names && self.pinned.is_none() && Catalog::resolves_for_index(self.context.session)
+    }
 
-        let sql_functions::FunctionContext { catalog, session } = self.context;
-        let schemas = session.search_path.iter().filter_map(|schema| catalog.schema(session.database_id, schema));
-        let schemas = Vec::from_iter(schemas.map(|schema| schema.id).filter(|id| !catalog.is_temporary(*id)));
-        let mut all =
-            Vec::from_iter(catalog.overloads(&schemas, name, false, |id| rules.sees(id)).into_iter().cloned());
-        let has_fallback = is_built_in(name) || !self.routines_of(parts)?.is_empty();
-        if !has_fallback || all.iter().all(|routine| self.may_use_schema(routine.schema_id)) {
-            return Ok(());
+    /// Refuses the routine or extension that such a search has chosen, if it is in one of those schemas.
+    pub(super) fn require_open_schema(&self, chosen_id: u32) -> Result<()> {
+        if self.searches_closed_schemas()
+            && let Some(object) = self.context.catalog.named_object(chosen_id)
+        {
+            self.require_schema_usage(object.schema_id)?;
         }
-
-        let args = self.trial_arguments(args)?;
-        self.remove_yielding(parts, &mut all, &args);
-        let chosen = choose(name, all, &args, is_built_in(name), self.context).ok().flatten();
-        chosen.map_or(Ok(()), |(routine, _)| self.require_schema_usage(routine.schema_id))
+        Ok(())
     }
 
     /// Removes the routines that must leave a call of this name to a built-in or an older function.

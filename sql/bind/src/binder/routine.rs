@@ -60,6 +60,7 @@ impl Binder<'_> {
                 no_function(&parts.join("."), &given(&args)).reworded(|text| text.replacen("function", "procedure", 1))
             );
         };
+        self.require_open_schema(routine.id)?;
         if !routine.is_procedure {
             return Err(SqlError::new(
                 code::WRONG_OBJECT_TYPE,
@@ -90,7 +91,6 @@ impl Binder<'_> {
             self.context.catalog.require_qualifier_usage(self.context.session, &parts)?;
         }
         let Some(own) = parts.last().filter(|own| self.context.catalog.may_have_function(own)) else { return Ok(None) };
-        self.check_skipped_schemas(&parts, args)?;
         let extension =
             self.context.catalog.extension_with(&self.function_schemas(&parts)?, own).map(|extension| extension.id);
         let extension = extension.filter(|id| is_built_in(own) || self.name_rules().sees(*id));
@@ -119,6 +119,10 @@ impl Binder<'_> {
                 choose(own, found, &args, false, self.context)?
             }
         };
+        if let Some(id) = chosen.as_ref().map(|(routine, _)| routine.id).or(extension.filter(|_| !is_built_in)) {
+            self.require_open_schema(id)?;
+        }
+
         match (chosen, extension) {
             (Some((routine, _)), _) if routine.is_procedure => {
                 Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{} is a procedure", written(&parts, &args)))
@@ -241,7 +245,7 @@ impl Binder<'_> {
                 .search_path
                 .iter()
                 .filter_map(id_of)
-                .filter(|id| !catalog.is_temporary(*id) && self.may_use_schema(*id))
+                .filter(|id| !catalog.is_temporary(*id) && (self.may_use_schema(*id) || self.searches_closed_schemas()))
                 .collect()),
         }
     }

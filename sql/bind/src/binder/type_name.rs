@@ -139,16 +139,18 @@ pub fn find_type_named(catalog: &Catalog, view: &SessionView, parts: &[String]) 
 }
 
 fn user_type(catalog: &Catalog, view: &SessionView, parts: &[String], origin: NameOrigin) -> Result<Option<PgType>> {
-    if origin == NameOrigin::Client {
-        catalog.require_qualifier_usage(view, parts)?;
-    }
-    let path = if origin == NameOrigin::StoredQuery { &view.search_path } else { &catalog.usable_path(view) };
     let parts = Vec::from_iter(parts.iter().map(String::as_str));
+    if origin == NameOrigin::Client {
+        catalog.require_qualifier_usage(view, &parts)?;
+        return catalog.find_on_path(view, |path| catalog.resolve_type(view, path, &parts));
+    }
+
+    let path = if origin == NameOrigin::StoredQuery { &view.search_path } else { &catalog.usable_path(view) };
     let found = catalog.resolve_type(view, path, &parts)?;
 
     // Stored text predates row types, so a table must not hide a type that comes later on the path.
     let is_of_relation = |ty: PgType| PgType::relation_of_oid(ty.oid()).is_some();
-    if origin != NameOrigin::Client && found.is_some_and(is_of_relation) {
+    if found.is_some_and(is_of_relation) {
         let mut all = path.chunks(1).filter_map(|schema| catalog.resolve_type(view, schema, &parts).ok()?);
         return Ok(all.find(|ty| !is_of_relation(*ty)).or(found));
     }

@@ -100,6 +100,7 @@ impl Binder<'_> {
             return Ok(ChosenAggregate { function: built_in?, user: None, args: written.clone(), written });
         };
 
+        self.require_open_schema(chosen.0.id)?;
         let (call, polymorphism, args) = self.routine_inputs(chosen, args)?;
         if self.rights.is_checked {
             self.context

@@ -104,6 +104,7 @@ impl Binder<'_> {
         operator: Arc<RoutineDescriptor>,
         operands: Vec<Expr>,
     ) -> Result<Expr> {
+        self.require_open_schema(operator.id)?;
         self.record_routine(syntax, operator.id);
         let call = self.operator_call(operator, operands)?;
         self.place_set_function(call)
@@ -114,6 +115,7 @@ impl Binder<'_> {
         if self.recording.is_some() || operator.returns_set {
             return Err(misplaced(&operator));
         }
+        self.require_open_schema(operator.id)?;
         self.operator_call(operator, operands)
     }
 

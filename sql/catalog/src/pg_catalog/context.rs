@@ -106,7 +106,8 @@ impl Context {
     /// The schemas searched for unqualified names, in order, those that exist and may be used; `pg_catalog` first unless it is named.
     pub(super) fn searched_schemas(&self) -> Vec<u32> {
         let (roles, named) = (self.roles(), self.session.search_path.iter().filter_map(|name| self.schema_id_of(name)));
-        let named = named.filter(|schema| self.catalog.may_use_schema(&roles, *schema));
+        let is_for_index = Catalog::resolves_for_index(&self.session);
+        let named = named.filter(|schema| is_for_index || self.catalog.may_use_schema(&roles, *schema));
         let mut schemas: Vec<u32> = Vec::new();
         if !self.session.search_path.iter().any(|name| name == "pg_catalog") {
             schemas.push(PG_CATALOG_OID);

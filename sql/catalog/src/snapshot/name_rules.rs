@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use sql_context::SessionBase;
 use sql_context::names::is_temporary_schema;
+use sql_error::SqlError;
 use sql_types::PgType;
 
 use super::{Catalog, RelationRef};
@@ -53,11 +54,6 @@ impl<'a> NameRules<'a> {
     #[must_use]
     pub fn along(self, path: &'a [String]) -> Self {
         NameRules { path, ..self }
-    }
-
-    /// Whether these are the rules of an index.
-    pub fn are_for_index(&self) -> bool {
-        !matches!(self.viewer, Viewer::Role(_))
     }
 
     /// Whether a name may resolve to the object with this OID.
@@ -121,6 +117,48 @@ impl<'a> NameRules<'a> {
 }
 
 impl Catalog {
+    /// Whether a session is in a function of an index.
+    pub fn resolves_for_index(session: &SessionBase) -> bool {
+        session.settings.changed(SCOPE_SETTING).is_some_and(|scope| !scope.is_empty())
+    }
+
+    /// The schemas to search for a name. In an index, neither the writer's privileges nor its temporary objects hide any.
+    pub(crate) fn lookup_path(&self, session: &SessionBase) -> Vec<String> {
+        if !Self::resolves_for_index(session) {
+            return self.usable_path(session);
+        }
+
+        let mut path = session.search_path.clone();
+        path.sort_by_key(|name| is_temporary_schema(name));
+        path
+    }
+
+    /// Runs a lookup on the session's search path.
+    ///
+    /// # Errors
+    /// Those of `find`. In an index, 42501 if the result is in a schema that the writer cannot use.
+    pub fn find_on_path<T: PartialEq>(
+        &self,
+        session: &SessionBase,
+        find: impl Fn(&[String]) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let path = self.lookup_path(session);
+        let found = find(&path)?;
+        if !Self::resolves_for_index(session) {
+            return Ok(found);
+        }
+
+        let roles = self.enabled_in(session);
+        let schemas = path.iter().filter_map(|name| self.schema(session.database_id, name));
+        for closed in schemas.filter(|schema| !self.may_use_schema(&roles, schema.id)) {
+            let others = Vec::from_iter(path.iter().filter(|name| **name != closed.name).cloned());
+            if find(&others)? != found {
+                return Err(closed.securable().denied());
+            }
+        }
+        Ok(found)
+    }
+
     /// The rules for the names that a session resolves now.
     pub fn name_rules<'a>(&'a self, session: &'a SessionBase) -> NameRules<'a> {
         let entry = |text: &str| Some((text.trim_end_matches('!').parse::<u32>().ok()?, text.ends_with('!')));

@@ -61,8 +61,7 @@ impl Catalog {
                     || SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"));
                 self.object_in(schema_id(schema).ok_or_else(missing)?, class, name).filter(|own| rules.sees(own.id))
             }
-            [name] => {
-                let path = self.usable_path(session);
+            [name] => self.find_on_path(session, |path| {
                 let implicit = path.iter().all(|schema| schema != "pg_catalog").then_some(PG_CATALOG_OID);
                 let mut schemas = implicit.into_iter().chain(path.iter().filter_map(|schema| schema_id(schema)));
                 let is_candidate = |own: &&SchemaObject| {
@@ -70,8 +69,8 @@ impl Catalog {
                         || (rules.sees(own.id)
                             && (built_in::by_alias(class, parts).is_none() || rules.may_replace_built_in(own.id)))
                 };
-                schemas.find_map(|schema| self.object_in(schema, class, name).filter(is_candidate))
-            }
+                Ok(schemas.find_map(|schema| self.object_in(schema, class, name).filter(is_candidate)))
+            })?,
             [] => None,
         };
         found.or_else(|| built_in::by_alias(class, parts)).ok_or_else(|| {

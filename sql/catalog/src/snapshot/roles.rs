@@ -217,16 +217,16 @@ impl Catalog {
     pub fn resolve_for(&self, session: &SessionBase, parts: &[&str]) -> Result<Option<RelationRef>, SqlError> {
         self.require_qualifier_usage(session, parts)?;
 
-        let mut path = self.usable_path(session);
-        if let [name] = parts {
-            // Statements about sequences and indexes cannot mean a system table.
-            let yields = |schema_id: u32| {
-                matches!(self.relation(schema_id, name), Some(RelationRef::Table(_)))
-                    && self.yields_to_system_table(session, None, schema_id, name)
-            };
-            path.retain(|schema| self.schema(session.database_id, schema).is_none_or(|schema| !yields(schema.id)));
-        }
-        self.resolve(session.database_id, &path, parts)
+        // Statements about sequences and indexes cannot mean a system table.
+        let yields = |schema: &String| {
+            let ([name], Some(schema)) = (parts, self.schema(session.database_id, schema)) else { return false };
+            matches!(self.relation(schema.id, name), Some(RelationRef::Table(_)))
+                && self.yields_to_system_table(session, None, schema.id, name)
+        };
+        self.find_on_path(session, |path| {
+            let path = Vec::from_iter(path.iter().filter(|schema| !yields(schema)).cloned());
+            self.resolve(session.database_id, &path, parts)
+        })
     }
 }
 

@@ -32,6 +32,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Err(error) => error,
         };
 
+        // Otherwise, an index entry would depend on the writer's privileges.
+        let is_denied = error.code == code::INSUFFICIENT_PRIVILEGE && error.message.starts_with("permission denied");
+        if is_denied && self.host.call_stack().computes_index_entry {
+            return Err(error);
+        }
+
         let is_still_open = self.host.state().transaction.is_some_and(|open| Arc::ptr_eq(open, &transaction));
         let Some(handler) = handler_for(block, &error)?.filter(|_| is_still_open) else { return Err(error) };
         if let Some(retry) = error.retry_after_change() {

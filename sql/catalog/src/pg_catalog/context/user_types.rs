@@ -77,7 +77,7 @@ impl Context {
         let element = text.trim_end_matches("[]");
         let parts = qualified_name(element).ok()?;
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let path = self.catalog.usable_path(&self.session);
+        let path = self.catalog.lookup_path(&self.session);
         let found = self.catalog.resolve_type(&self.session, &path, &parts).ok()??;
         if element.len() < text.len() { found.array() } else { Some(found) }
     }
