@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::pg_catalog::FunctionEntry;
-use sql_catalog::{Catalog, NameRules, RoutineDescriptor};
+use sql_catalog::{Catalog, ExtensionDescriptor, NameRules, RoutineDescriptor};
 use sql_types::{PgType, Type, cast_context};
 
 use super::call::{EFFECTS, PARAMETERS, is_built_in, operator_named};
@@ -41,7 +41,7 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    /// Removes the routines that must leave a call of this name to a built-in or an older function.
+    /// Removes the routines that must leave a call of this name to a built-in, an extension's or an older function.
     pub(super) fn remove_yielding(
         &self,
         parts: &[String],
@@ -65,6 +65,20 @@ impl<'a> Binder<'a> {
             routines.retain(may_take);
             return;
         }
+
+        let schemas = self.function_schemas(parts).unwrap_or_default();
+        let accepts = |extension: &ExtensionDescriptor| {
+            let members = extension.members.iter().filter_map(|id| self.context.catalog.routine(*id));
+            let members = Vec::from_iter(members.filter(|own| own.name == *name).cloned());
+            schemas.contains(&extension.schema_id)
+                && (sql_functions::resolve(name, &types).is_ok()
+                    || matches!(choose(name, members, args, false, self.context), Ok(Some(_))))
+        };
+        routines.retain(|routine| {
+            // A dump can name the routine only by its schema.
+            let is_asked_for = parts.len() > 1 && !rules.is_newer_than_body(routine);
+            is_asked_for || may_take(routine) || !rules.rival_extension(routine).is_some_and(accepts)
+        });
 
         let is_established = |routine: &Arc<RoutineDescriptor>| !rules.is_newer_than_body(routine) || may_take(routine);
         let established = Vec::from_iter(routines.iter().filter(|routine| is_established(routine)).cloned());

@@ -17,6 +17,7 @@ use sql_error::SqlError;
 use sql_types::PgType;
 
 use super::{Catalog, RelationRef};
+use crate::ExtensionDescriptor;
 use crate::descriptor::{DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, ScopeEntry};
 
 /// Carries an index's scope into the functions that it calls. No client can spell a name with a NUL.
@@ -99,6 +100,24 @@ impl<'a> NameRules<'a> {
     pub fn is_newer_than_body(&self, routine: &RoutineDescriptor) -> bool {
         let named_ns = routine.times.unwrap_or_default().named_ns;
         self.body.is_some_and(|body| named_ns > body.times.unwrap_or_default().defined_ns)
+    }
+
+    /// The extension that has functions of a routine's name, in the routine's schema or earlier on the search path.
+    /// They count as built-in ones.
+    pub fn rival_extension(&self, routine: &RoutineDescriptor) -> Option<&'a ExtensionDescriptor> {
+        let catalog = self.catalog;
+        let database_id = catalog.schema_by_id(routine.schema_id)?.database_id;
+        let earlier = self.path.iter().filter_map(|name| catalog.schema(database_id, name)).map(|schema| schema.id);
+        let schemas = Vec::from_iter(earlier.take_while(|id| *id != routine.schema_id).chain([routine.schema_id]));
+
+        let is_namesake = |id: &u32| catalog.routine(*id).is_some_and(|own| own.name == routine.name) && self.sees(*id);
+        let mut scripted = catalog.extensions().filter(|own| {
+            schemas.contains(&own.schema_id)
+                && !own.members.contains(&routine.id)
+                && own.members.iter().any(is_namesake)
+        });
+        let native = catalog.extension_with(&schemas, &routine.name).filter(|own| self.sees(own.id));
+        native.or_else(|| scripted.next()).map(|own| &**own)
     }
 
     /// Whether the search path names both schemas, in this order.

@@ -333,7 +333,10 @@ impl Search<'_> {
         let rules = self.rules.clone().along(path).within(Some(caller));
         let yields = self.catalog.routine(callee).is_some_and(|own| {
             !rules.may_take_call(callee, own.inputs().map(|input| input.ty.pg_type()))
-                && (rules.is_newer_than_body(own) || own.operator.is_some() || has_built_in_name(&own.name))
+                && (rules.is_newer_than_body(own)
+                    || own.operator.is_some()
+                    || has_built_in_name(&own.name)
+                    || rules.rival_extension(own).is_some())
         });
 
         self.found.calls.insert((caller, callee), yields);
@@ -360,12 +363,13 @@ impl Search<'_> {
     }
 }
 
-/// Whether a built-in function takes the unqualified calls that fit a routine.
+/// Whether a built-in or an extension's function takes the unqualified calls that fit a routine.
 fn always_yields(rules: &NameRules<'_>, routine: &RoutineDescriptor) -> bool {
     let types = Vec::from_iter(routine.inputs().map(|input| Type::from(input.ty.pg_type())));
     routine.inputs().all(|input| input.default.is_none() && input.mode != ParameterMode::Variadic)
         && !rules.may_take_call(routine.id, types.iter().map(Type::declared))
-        && built_in_accepts(&routine.name, &types, false)
+        && (built_in_accepts(&routine.name, &types, false)
+            || (rules.rival_extension(routine).is_some() && sql_functions::resolve(&routine.name, &types).is_ok()))
 }
 
 /// Everything in a text that may be a name, also within strings.

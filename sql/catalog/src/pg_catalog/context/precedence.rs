@@ -50,9 +50,11 @@ impl Context {
     /// Whether a routine's unqualified name means a built-in function or operator wherever one fits.
     pub fn yields_to_built_in(&self, routine: &RoutineDescriptor) -> bool {
         let inputs = routine.inputs().map(|input| input.ty.pg_type());
-        !self.catalog.name_rules(&self.session).may_take_call(routine.id, inputs)
+        let rules = self.catalog.name_rules(&self.session);
+        !rules.may_take_call(routine.id, inputs)
             && (!FunctionEntry::built_in(&routine.name).is_empty()
                 || OVERRIDABLE.contains(&routine.name.as_str())
+                || rules.rival_extension(routine).is_some()
                 || operators().iter().any(|operator| operator.symbol == routine.name))
     }
 
