@@ -34,6 +34,7 @@
 mod access_statement;
 mod annotations;
 mod backup_statement;
+mod call_sites;
 mod connection_statement;
 mod copy_statement;
 mod cursor_statement;
@@ -65,6 +66,7 @@ mod visit;
 pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
+pub use call_sites::{CallSite, call_sites};
 pub use connection_statement::{ConnectionAction, ConnectionStatement};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
@@ -77,7 +79,7 @@ pub use object_statement::{
     CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses, StatisticsStatement,
 };
 pub use parse::{
-    called_names, parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
+    parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
     with_standard_strings,
 };
 pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};

@@ -128,22 +128,6 @@ pub fn string_literals(text: &str) -> Vec<String> {
     tokens.into_iter().filter_map(said).collect()
 }
 
-/// Each `name(` in a text, with its qualifier. This includes every function call, in SQL and in PL/pgSQL.
-pub fn called_names(text: &str) -> Vec<(Option<ast::Ident>, ast::Ident)> {
-    let (tokens, _) = lexer::lex(text, Origin::Client, &mut |_| Ok(())).unwrap_or_default();
-    let ident = |token: &TokenWithSpan| match &token.token {
-        Token::Word(word) => Some(word.clone().into_ident(token.span)),
-        _ => None,
-    };
-
-    let name_before = |at: usize| match &tokens[..at] {
-        [.., qualifier, period, name] if period.token == Token::Period => Some((ident(qualifier), ident(name)?)),
-        [.., name] => Some((None, ident(name)?)),
-        [] => None,
-    };
-    (0..tokens.len()).filter(|at| tokens[*at].token == Token::LParen).filter_map(name_before).collect()
-}
-
 /// The position, in characters from 1, of a location in a text.
 pub fn position_of(text: &str, location: Location) -> Option<u32> {
     if location.line == 0 {

@@ -257,8 +257,7 @@ fn needs_rebuild(
     let (old, new) = (Reachable::of(before, former), Reachable::of(after, column));
 
     // A body calls a function that is gone, so writes fail. The statement that creates it again rebuilds the index.
-    let is_broken =
-        |name: &String| !sql_bind::is_built_in(name) && new.unmatched.contains(name) && !old.unmatched.contains(name);
+    let is_broken = |name: &String| new.unmatched.contains(name) && !old.unmatched.contains(name);
     if old.functions.iter().any(|(id, routine)| !new.functions.contains_key(id) && is_broken(&routine.name)) {
         return false;
     }

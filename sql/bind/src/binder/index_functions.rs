@@ -12,6 +12,7 @@
 //! | Tables | The function fails if it uses one. |
 //! | Anything else, such as the time | UPDATE and DELETE fail if the old entries are not found. |
 
+mod arguments;
 mod reachable;
 mod scope;
 

@@ -10,6 +10,7 @@ use sql_catalog::{
 use sql_context::ObjectClass;
 use sql_types::{PgType, Type, unicode};
 
+use super::arguments::{Arguments, has_fixed_inputs};
 use super::search_path;
 use crate::binder::names::normalize;
 use crate::binder::precedence::{built_in_accepts, has_built_in_name};
@@ -27,11 +28,11 @@ const IMPLIED_OPERATORS: [(&[&str], &[&str]); 6] = [
 /// The user-defined objects that an index expression may use. All numbers are OIDs.
 #[derive(Default)]
 pub struct Reachable {
-    /// The functions, operators and casts that it may execute. A name in a body reaches all of its overloads.
+    /// The functions, operators and casts that it may execute. A call reaches all overloads that may take it.
     pub functions: BTreeMap<u32, Arc<RoutineDescriptor>>,
     /// Pairs of a caller and a callee among those, and whether the callee yields to other overloads.
     pub calls: BTreeMap<(u32, u32), bool>,
-    /// The called names that match no user function, such as those of built-in functions.
+    /// The called names that match no function at all.
     pub unmatched: BTreeSet<String>,
     /// The objects of all kinds that its names may resolve to.
     pub seen: BTreeSet<u32>,
@@ -171,23 +172,37 @@ impl Search<'_> {
     fn calls(&mut self, caller: &RoutineDescriptor, path: &[String]) {
         let catalog = self.catalog;
         let rules = self.rules.clone().along(path).within(Some(caller.id));
-        for (qualifier, name) in sql_parser::called_names(&caller.body) {
-            let name = normalize(&name);
-            let qualifier = qualifier.as_ref().map(normalize);
+        for site in sql_parser::call_sites(&caller.body) {
+            let name = normalize(&site.name);
+            let qualifier = site.qualifier.as_ref().map(normalize);
             let schemas = self.schema_ids(qualifier.as_ref().map_or(path, std::slice::from_ref));
 
+            let arguments = Arguments::of(caller, &site);
+            let database_id = self.database_id;
+            let fits = |routine: &RoutineDescriptor| arguments.may_fit(catalog, database_id, routine);
             let mut callees = catalog.overloads(&schemas, &name, false, |id| {
                 self.found.qualified.extend(qualifier.as_ref().map(|_| id));
-                self.notes(id)
+                // One that does not fit still hides those with its signature.
+                if catalog.routine(id).is_some_and(|own| fits(own)) { self.notes(id) } else { rules.sees(id) }
             });
-            callees.retain(|callee| qualifier.is_some() || !always_yields(&rules, callee));
-            callees.iter().for_each(|callee| self.call(caller.id, callee.id, path));
 
-            if callees.is_empty() {
+            let extension = catalog.extension_with(&schemas, &name).map(|own| own.id).filter(|id| rules.sees(*id));
+            if callees.is_empty() && extension.is_none() && !has_built_in_name(&name) {
                 self.found.unmatched.insert(name);
-            } else {
-                let rival = catalog.extension_with(&schemas, &name).map(|own| own.id).filter(|id| rules.sees(*id));
-                self.found.meanings.insert((caller.id, "extension", name), rival.unwrap_or(0));
+                continue;
+            }
+
+            callees.retain(|callee| fits(callee) && (qualifier.is_some() || !always_yields(&rules, callee)));
+            let has_winner = callees
+                .iter()
+                .any(|own| has_fixed_inputs(own) && arguments.are_exact_for(own) && !may_yield(&rules, own));
+            if has_winner && !has_built_in_name(&name) {
+                callees.retain(|own| !has_fixed_inputs(own) || arguments.are_exact_for(own));
+            }
+
+            callees.iter().for_each(|callee| self.call(caller.id, callee.id, path));
+            if !callees.is_empty() {
+                self.found.meanings.insert((caller.id, "extension", name), extension.unwrap_or(0));
             }
         }
     }
@@ -257,11 +272,12 @@ impl Search<'_> {
         let catalog = self.catalog;
         let is_dynamic = words.contains("execute");
         let body = caller.body.to_lowercase().replace('"', "");
+        let is_field = |name: &str| body.split(&format!(".{name}")).skip(1).any(|rest| !rest.starts_with('('));
 
         for routine in catalog.routines().filter(|routine| routine.operator.is_none()) {
             let is_named = words.contains(&routine.name)
                 && schemas.contains(&routine.schema_id)
-                && (is_dynamic || body.contains(&format!(".{}", routine.name.to_lowercase())));
+                && (is_dynamic || is_field(&routine.name.to_lowercase()));
             let may_be_computed = is_dynamic && routine.owner == caller.owner && self.is_local(routine.schema_id);
             if (is_named || may_be_computed) && self.notes(routine.id) {
                 self.call(caller.id, routine.id, path);
@@ -331,13 +347,7 @@ impl Search<'_> {
 
     fn call(&mut self, caller: u32, callee: u32, path: &[String]) {
         let rules = self.rules.clone().along(path).within(Some(caller));
-        let yields = self.catalog.routine(callee).is_some_and(|own| {
-            !rules.may_take_call(callee, own.inputs().map(|input| input.ty.pg_type()))
-                && (rules.is_newer_than_body(own)
-                    || own.operator.is_some()
-                    || has_built_in_name(&own.name)
-                    || rules.rival_extension(own).is_some())
-        });
+        let yields = self.catalog.routine(callee).is_some_and(|own| may_yield(&rules, own));
 
         self.found.calls.insert((caller, callee), yields);
         self.pending.push((callee, path.to_vec()));
@@ -361,6 +371,15 @@ impl Search<'_> {
         self.catalog.schema_by_id(schema_id).is_some_and(|schema| schema.database_id == self.database_id)
             && !self.catalog.is_temporary(schema_id)
     }
+}
+
+/// Whether a routine leaves a call to a built-in or older overload, if one fits.
+fn may_yield(rules: &NameRules<'_>, routine: &RoutineDescriptor) -> bool {
+    !rules.may_take_call(routine.id, routine.inputs().map(|input| input.ty.pg_type()))
+        && (rules.is_newer_than_body(routine)
+            || routine.operator.is_some()
+            || has_built_in_name(&routine.name)
+            || rules.rival_extension(routine).is_some())
 }
 
 /// Whether a built-in or an extension's function takes the unqualified calls that fit a routine.
