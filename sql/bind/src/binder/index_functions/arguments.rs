@@ -31,9 +31,12 @@ impl Arguments {
 
         let converts = |from: PgType, to: PgType| {
             let has_cast = |from: PgType, to: PgType| catalog.user_cast(database_id, from, to).is_some();
+            let fits = |ty: PgType| ty == to || Polymorphism::fits(&[to], &[ty]) || (ty.is_row() && to.is_row());
+
+            // A built-in conversion can follow a user's cast.
             to.has_no_values()
-                || Polymorphism::fits(&[to], &[from])
-                || has_cast(from, to)
+                || fits(from)
+                || catalog.user_casts(database_id).any(|cast| cast.source == from && fits(cast.target))
                 || from.element().zip(to.element()).is_some_and(|(from, to)| has_cast(from, to))
         };
         let wanted = routine.inputs().map(|input| catalog.type_of(input.ty).ok().map(|ty| ty.base));
