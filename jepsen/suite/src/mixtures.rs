@@ -27,8 +27,8 @@ const UNMASKED: &str = "forced,write-spill=default,untracked-locks=default,vecto
 
 const CORPUS: &str = "../sql/tests/corpus";
 
-/// The simulated workloads whose shortcuts no other test reaches.
-const REQUIRED_WORKLOADS: [&str; 2] = ["backup", "notify"];
+/// The simulated workloads whose shortcuts no other test is sure to reach.
+const REQUIRED_WORKLOADS: [&str; 3] = ["backup", "notify", "regional-unique"];
 
 const SIMULATIONS_PER_ROUND: usize = 3;
 
