@@ -163,7 +163,7 @@ pub struct Binder<'a> {
     subplans: usize,
     /// Within how many places this stands that constants say are never reached.
     unreached: u32,
-    /// The columns in the select lists of EXISTS. They need SELECT, although nothing reads them.
+    /// The columns in the select lists of EXISTS. Under `strict_privileges` they need SELECT, although unread.
     pub(crate) discarded_columns: crate::tree::Columns,
     /// See [`Binder::constant_growth_bytes`].
     constant_growth: std::sync::atomic::AtomicIsize,

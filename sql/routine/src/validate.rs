@@ -66,8 +66,12 @@ pub async fn check_body<H: Host>(host: &mut H, routine: Arc<RoutineDescriptor>) 
     Err(return_type_mismatch(&context, &call, &format!("Final statement returns {actual}.")))
 }
 
-/// Requires USAGE on the schemas that a statement names, and no other privilege.
+/// Under `strict_privileges`, requires USAGE on the schemas that a statement names, and no other privilege.
 fn require_schema_usage(context: &Context, statement: &Statement, variables: &Variables) -> Result<(), SqlError> {
+    if !context.session.settings.has_strict_privileges() {
+        return Ok(());
+    }
+
     let context = FunctionContext { catalog: &context.catalog, session: &context.session };
     let bound = contained(statement.levels(), || {
         let mut binder = Binder::of_statement(context, statement, &[]).unchecked().with_variables(Some(variables));

@@ -55,7 +55,7 @@ pub(crate) fn resolve_expression(
 
     // PostgreSQL evaluates these calls when it tests the expression for immutability.
     let mut constant_calls = Vec::new();
-    if matches!(site, Site::Generated(..)) {
+    if matches!(site, Site::Generated(..)) && context.session.settings.has_strict_privileges() {
         bound.walk(&mut |part| match &part.op {
             Op::Routine(call) if part.columns().is_empty() => constant_calls.push(call.routine.clone()),
             _ => {}
@@ -67,8 +67,12 @@ pub(crate) fn resolve_expression(
     Ok(definition)
 }
 
-/// Requires EXECUTE on the user-defined functions of a constraint that is about to be validated, even on no rows.
+/// Under `strict_privileges`, validating a constraint needs EXECUTE on its user-defined functions even on no rows.
 pub(crate) fn require_execute(context: &Context, expression: &StoredDefinition) -> Result<(), SqlError> {
+    if !context.session.settings.has_strict_privileges() {
+        return Ok(());
+    }
+
     for reference in expression.resolved().into_iter().flat_map(|tree| tree.references()) {
         let Reference::Routine(id) = reference else { continue };
         let operator = context.catalog.routine(id).and_then(|routine| routine.operator.as_ref());

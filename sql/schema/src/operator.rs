@@ -75,7 +75,7 @@ pub(crate) async fn alter_operator(
 }
 
 /// The symbol of a commutator or negator with these operand types. The link shows on both operators, so the user must
-/// own the other one, or be able to create it.
+/// own the other one. Built-in and missing operators are unaffected, so only `strict_privileges` checks those.
 fn partner_symbol(
     ddl: &Ddl<'_>,
     new: &RoutineDescriptor,
@@ -90,7 +90,9 @@ fn partner_symbol(
     }
 
     let oids = sides.map(|side| side.map_or(0, PgType::oid));
-    if parts.last().is_none_or(|schema| schema == "pg_catalog")
+    let is_strict = context.session.settings.has_strict_privileges();
+    if is_strict
+        && parts.last().is_none_or(|schema| schema == "pg_catalog")
         && operators().iter().any(|built_in| built_in.symbol == symbol && built_in.sides == oids)
     {
         return Err(SqlError::denied(format!("must be owner of operator {symbol}")));
@@ -102,7 +104,7 @@ fn partner_symbol(
     let schemas = routine_schemas(ddl, parts.pop())?;
     match context.catalog.operators_named(&schemas, &symbol).into_iter().find(|other| fits(other)) {
         Some(other) => roles.require_ownership(other.securable())?,
-        None if symbol == new.name && fits(new) => {}
+        None if !is_strict || (symbol == new.name && fits(new)) => {}
         None => _ = place(&context.catalog, &context.session, name)?,
     }
     Ok(symbol)

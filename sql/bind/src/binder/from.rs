@@ -428,8 +428,9 @@ impl Binder<'_> {
 
     /// The one row of a sequence. Nothing is logged ahead here, so `log_cnt` is 0.
     fn sequence_row(&mut self, id: u32, name: Option<String>) -> Result<(Rel, Item)> {
+        // The executor checks each read of its values.
         if let Some(sequence) = self.context.catalog.sequence(id) {
-            self.roles().require(sequence.securable(), Privileges::SELECT)?;
+            self.strict_roles().require(sequence.securable(), Privileges::SELECT)?;
         }
 
         let read = |effect, ty: PgType| {

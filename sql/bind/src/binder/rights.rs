@@ -84,6 +84,11 @@ impl Binder<'_> {
         self.rights.counted()
     }
 
+    /// The roles for the checks that only `strict_privileges` turns on.
+    pub fn strict_roles(&self) -> EnabledRoles {
+        if self.context.session.settings.has_strict_privileges() { self.roles() } else { EnabledRoles::unchecked() }
+    }
+
     /// The rights with which the query of a view is bound.
     pub(super) fn rights_within(&self, view_id: u32) -> Rights {
         let FunctionContext { catalog, session } = self.context;
@@ -139,7 +144,10 @@ impl Binder<'_> {
                 catalog.require_on_built_in(&self.roles(), &BuiltIn::Relation(id), Privileges::SELECT)
             }
             Some(table) if !table.is_plain_view() && table.column(name).is_none() => {
-                self.roles().require(table.securable(), Privileges::SELECT)
+                // A locator reveals a row's partition and key. Other values come from columns, which are checked.
+                let reads_locator = !item.locator.is_empty() && name != "xmin";
+                let roles = if reads_locator { self.roles() } else { self.strict_roles() };
+                roles.require(table.securable(), Privileges::SELECT)
             }
             _ => Ok(()),
         }

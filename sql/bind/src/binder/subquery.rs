@@ -21,7 +21,10 @@ impl Binder<'_> {
         let mut query = self.where_reached(kind != SubqueryKind::Exists, |binder| binder.inner_query(source))?;
         let ty = match (kind, &query.outputs[..]) {
             (SubqueryKind::Exists, _) => {
-                self.discarded_columns.extend(query.outputs.drain(..).flat_map(|output| output.expr.columns()));
+                if self.context.session.settings.has_strict_privileges() {
+                    self.discarded_columns.extend(query.outputs.iter().flat_map(|output| output.expr.columns()));
+                }
+                query.outputs.clear();
                 PgType::Bool.into()
             }
             (SubqueryKind::Array, [only]) if only.expr.ty.is_nested_in_arrays() => {

@@ -46,7 +46,7 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
         Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
     )?;
     if clauses.iter().any(|clause| clause.action.is_none()) {
-        binder.roles().require_on_columns(&table, &[], Privileges::SELECT)?;
+        binder.strict_roles().require_on_columns(&table, &[], Privileges::SELECT)?;
     }
 
     let joined = source.join(kind, binder.behind_policies(target.rel, &table, &target.row.columns, seen_by)?, on);

@@ -121,7 +121,7 @@ async fn check_foreign_keys(ddl: &mut Ddl<'_>, table: &Arc<Table>, mapping: &Row
         if let Some(referenced) = catalog.table(key.referenced_table).filter(|_| key.parent.is_none()) {
             let positions =
                 Vec::from_iter(key.referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)));
-            ddl.roles().require_on_columns(referenced, &positions, Privileges::REFERENCES)?;
+            ddl.strict_roles().require_on_columns(referenced, &positions, Privileges::REFERENCES)?;
         }
 
         let referencing = ddl.locked_table(referencing.id).await?;

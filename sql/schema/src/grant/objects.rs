@@ -198,10 +198,22 @@ fn schema_contents(ddl: &Ddl<'_>, class: ObjectClass, name: &str) -> Result<Vec<
     // The members of extensions must not make the statement fail, during an upgrade or for the schema's owner.
     if ddl.roles().is_superuser && ddl.node.cluster.require(BUILT_IN_ACLS).is_ok() {
         for installed in catalog.extensions().filter(|installed| installed.schema_id == schema.id) {
-            all.extend(built_in_contents(class, "pg_catalog", Some(installed.name.as_str())));
+            let members = built_in_contents(class, "pg_catalog", Some(installed.name.as_str()));
+            all.extend(members.into_iter().filter(|member| !stays_public(ddl, member)));
         }
     }
     Ok(all)
+}
+
+/// Whether ALL FUNCTIONS skips an extension's function. Released programs compare `citext` values after such a REVOKE, as
+/// some plans can in PostgreSQL, so comparisons are skipped while they have their initial ACL.
+fn stays_public(ddl: &Ddl<'_>, member: &Target) -> bool {
+    let Target::BuiltIn(object @ BuiltIn::Function(id)) = member else { return false };
+    let mut comparisons = ["=", "<>", "<", "<=", ">", ">="].into_iter().flat_map(BuiltInFunction::named);
+
+    !ddl.host.settings().settings.has_strict_privileges()
+        && ddl.catalog().changed_acl(ddl.activity.database_id, object).is_none()
+        && comparisons.any(|function| function.id == *id)
 }
 
 /// The objects of a system schema that belong to this extension, or to none.

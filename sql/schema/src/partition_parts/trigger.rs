@@ -39,7 +39,9 @@ pub(super) async fn clone_to(
     for table in ids.iter().chain(&from_table).filter_map(|id| catalog.table(*id)) {
         ddl.roles().require(table.securable(), Privileges::TRIGGER)?;
     }
-    require_execute(ddl, trigger.function)?;
+    if ddl.host.settings().settings.has_strict_privileges() {
+        require_execute(ddl, trigger.function)?;
+    }
     ddl.lock_tables(&ids, ddl.lock_mode).await?;
 
     let mut todo = vec![(trigger.id, partitions)];

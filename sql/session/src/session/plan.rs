@@ -117,7 +117,7 @@ impl Planned {
         binder.source = source_of(statement, source);
 
         let planned = Self::bind(statement, binder, settings_version, constants, cache)?;
-        if planned.calls_routines {
+        if planned.calls_routines && context.session.settings.has_strict_privileges() {
             calls::require_execute(&planned.plan, &context.catalog.enabled_in(context.session))?;
         }
         Ok(planned)
@@ -362,7 +362,7 @@ fn plan_dml(dml: &Dml, with: &mut WithSteps, binder: &mut Binder<'_>) -> Result<
             let columns = write.returning.as_ref().map(|returning| returning.columns.clone());
             let write = WritePlan::new(*write);
             if binder.calls_routines {
-                calls::require_for_write(&write, &binder.roles())?;
+                calls::require_for_write(&write, &binder.strict_roles())?;
             }
             Ok((Plan::Modify(Box::new(Modification::new(write))), columns))
         }

@@ -1,6 +1,6 @@
 //! Checks EXECUTE on the functions of a plan before it runs, so that the outcome does not depend on the rows.
 //!
-//! Each call is checked again when it is made. That alone covers the calls that this check leaves out.
+//! Only `strict_privileges` asks for this. Each call is checked anyway when it is made.
 
 use sql_bind::tree::{Expr, Op};
 use sql_catalog::{EnabledRoles, Privileges};
