@@ -46,6 +46,7 @@ pub async fn verify_foreign_key(
     let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         let rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
+        key.require_for_validation(running, &rows)?;
         if let Some((_, error)) = key.violations(running, &rows).await?.into_iter().next() {
             return Err(error);
         }

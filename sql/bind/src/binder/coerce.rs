@@ -201,6 +201,11 @@ impl Binder<'_> {
     /// Binds the argument of a construct that wants one type.
     pub(super) fn bind_as(&mut self, expr: &ast::Expr, ty: PgType, construct: &str) -> Result<Expr> {
         let expr = self.bind(expr)?;
+        self.construct_argument(expr, ty, construct)
+    }
+
+    /// The same for a bound argument.
+    pub(super) fn construct_argument(&mut self, expr: Expr, ty: PgType, construct: &str) -> Result<Expr> {
         if !self.can_cast(&expr, ty, CastContext::Assignment) {
             let message = format!("argument of {construct} must be type {ty}, not type {}", expr.ty.base);
             return fail(code::DATATYPE_MISMATCH, message);

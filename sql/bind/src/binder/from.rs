@@ -315,7 +315,11 @@ impl Binder<'_> {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
             return fail(code::FEATURE_NOT_SUPPORTED, message);
         };
-        let share = match self.bind_as(&quantity.value, PgType::Float8, "TABLESAMPLE")?.as_const() {
+
+        // PostgreSQL takes the percentage as a `real`.
+        let percentage = self.bind(&quantity.value)?;
+        self.require_cast(percentage.ty.base, &PgType::Float4.into())?;
+        let share = match self.construct_argument(percentage, PgType::Float8, "TABLESAMPLE")?.as_const() {
             Some(Datum::Float8(percent @ 0.0..=100.0)) => {
                 Expr::constant(Datum::Float8(percent / 100.0), PgType::Float8)
             }

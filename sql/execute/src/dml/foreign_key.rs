@@ -10,6 +10,7 @@
 mod children;
 mod conversion;
 mod partitions;
+mod privileges;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -294,6 +295,7 @@ impl<'c> KeyEvents<'c> {
                 && let Some(values) = key.key_of(self.running, new)?
             {
                 refuse_restricted_deferral(self.running, key.descriptor)?;
+                key.require_for_reference(self.running)?;
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };
                 let stored = key.stored_key(self.running, &values)?;
                 let order = EventOrder { number: pending.next_number(), constraint: subject.constraint };
@@ -340,6 +342,7 @@ impl<'c> KeyEvents<'c> {
                 continue;
             }
 
+            foreign_key.require_for_removal(self.running, is_update)?;
             let (table, constraint) = (referring.id, key.id);
             let mut values =
                 conversion.compared(KeySide::Referenced, values_at(old, positions), &self.running.view.types)?;
