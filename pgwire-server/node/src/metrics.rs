@@ -187,7 +187,7 @@ impl Metrics {
         );
         registry.register("sql_errors", "Failed SQL statements, by SQLSTATE", self.errors.clone());
         registry.register("replicas", "Replicas on this node", self.replicas.clone());
-        registry.register("leases", "Range leases held by this node", self.leases.clone());
+        registry.register("leases", "Leases held by this node, except those of idle ranges", self.leases.clone());
         registry.register(
             "requests_per_second",
             "Key-value requests per second served by this node as leaseholder",
