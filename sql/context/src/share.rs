@@ -184,7 +184,7 @@ impl Share {
     /// Records that one of its statements has met this scheduler delay.
     pub fn note_delay(&self, delay: Duration) {
         if delay > HARMLESS_DELAY && self.scheduler.has_competitor(self.role) {
-            self.scheduler.note_wait(self.role, delay);
+            self.scheduler.note_wait(self.role, delay - HARMLESS_DELAY);
         }
     }
 

@@ -6,16 +6,16 @@
 //! ```
 //!
 //! So a role's workers take turns, and on average only `rate` of them are runnable, however many there are. The run queues
-//! stay short for other roles. A worker holds nothing that others wait for, so one that blocks delays nobody.
+//! stay short for other roles. A ticket is no permit, so a worker that blocks does not stall the queue.
 //!
 //! Rates follow weighted max-min fairness. A role's demand is estimated well above its use, so that it can grow. It includes
 //! the time spent waiting for a CPU, since a starved role uses next to nothing.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How often the rates are recomputed.
@@ -47,6 +47,7 @@ pub(crate) struct Scheduler {
     cpus: f64,
     /// The only active role, or 0.
     sole_role: AtomicU32,
+    /// Not parking_lot's, which would hand the lock to sleeping query threads of low priority while sessions wait.
     state: Mutex<State>,
 }
 
@@ -85,7 +86,7 @@ impl Scheduler {
 
     /// Records work. Returns the worker's ticket, unless the role has no competitor.
     pub fn charge(&self, role: u32, weight: usize, worked: Duration, now: Instant) -> Option<Ticket> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let start = state.total;
         let is_new = !state.active.contains_key(&role);
         state.total += worked;
@@ -102,14 +103,14 @@ impl Scheduler {
 
     /// Records time for which a statement was runnable but did not run.
     pub fn note_wait(&self, role: u32, waited: Duration) {
-        if let Some(account) = self.state.lock().active.get_mut(&role) {
+        if let Some(account) = self.lock().active.get_mut(&role) {
             account.waiting += waited.div_duration_f64(WAIT_SPAN);
         }
     }
 
     /// The time until a ticket is due at the current rate; `None` if it is due.
     pub fn delay(&self, role: u32, ticket: Ticket, now: Instant) -> Option<Duration> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         self.plan(&mut state, now, false);
 
         let account = state.active.get_mut(&role)?;
@@ -119,9 +120,13 @@ impl Scheduler {
 
     /// A competing role's recent use and its rate.
     pub fn cpus_of(&self, role: u32, now: Instant) -> Option<(f64, f64)> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         self.plan(&mut state, now, false);
         state.active.get(&role).and_then(|account| Some((account.average, account.rate?)))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn plan(&self, state: &mut State, now: Instant, is_forced: bool) {
@@ -207,7 +212,7 @@ fn assign_rates(cpus: f64, mut accounts: Vec<&mut Account>) {
         let nominal = (part + unassigned).max(by_weight).max(idle);
 
         // Replication and other processes take CPU time too. Under pressure, the roles divide what they really get.
-        let actual = by_weight * (total_use / cpus).clamp(SHARE_MIN, 1.0);
+        let actual = nominal * (total_use / cpus).clamp(SHARE_MIN, 1.0);
         account.rate = Some((nominal + (actual - nominal) * pressure).clamp(RATE_MIN, capacity));
         pressure = pressure.max(account.waiting / FULL_PRESSURE).min(1.0);
     }
