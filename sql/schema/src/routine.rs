@@ -1,14 +1,14 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
 mod extension_function;
+mod hidden;
 
 use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
 use sql_catalog::definition::{Reference, StoredDefinition};
-use sql_catalog::pg_catalog::{Context, FunctionEntry, Precedence, operators};
-use sql_catalog::released_names::VERSION_4;
+use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
 use sql_catalog::{
     Acl, BuiltIn, Descriptor, Language, Parameter, ParameterMode, PlannerHints, Privileges, RoutineDescriptor,
     RoutineType, RoutineVolatility,
@@ -130,7 +130,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
     // Written before the body is checked, because the body may be recursive.
     store_routine(ddl, &mut routine, new.or_replace).await?;
     ddl.strict_roles().require(routine.securable(), Privileges::EXECUTE)?;
-    warn_if_hidden(ddl, &routine);
+    hidden::warn(ddl, &routine);
     let tag = format!("CREATE {}", routine.kind().to_uppercase());
     if ddl.host.show_setting("check_function_bodies")? == "on" {
         ddl.host.enter(RunAs::with_settings(&routine.settings))?;
@@ -139,23 +139,6 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         checked?;
     }
     done(tag)
-}
-
-/// A script written for version 4 may create a function that has since been built in.
-fn warn_if_hidden(ddl: &mut Ddl<'_>, routine: &RoutineDescriptor) {
-    let (name, inputs) = (&routine.name, FunctionEntry::of_routine(routine).inputs);
-    if is_new_built_in(name, inputs.len())
-        && ddl.context().precedence(routine, inputs.len()) == Precedence::Later
-        && FunctionEntry::built_in(name).iter().any(|built_in| built_in.inputs == inputs)
-    {
-        let message = format!("function \"{name}\" is hidden by a built-in function with the same argument types");
-        let hint = "Call it with its schema, or list that schema before pg_catalog in search_path.";
-        ddl.warning(SqlError::new("01000", message).hint(hint));
-    }
-}
-
-fn is_new_built_in(name: &str, arguments: usize) -> bool {
-    is_built_in(name) && !VERSION_4.has_function(name, arguments)
 }
 
 pub(crate) fn apply_options(
@@ -384,7 +367,7 @@ pub(crate) async fn drop_routines(
                 if if_exists
                     && error.code == code::FEATURE_NOT_SUPPORTED
                     && let [own] = &name_parts(&name.name)?[..]
-                    && is_new_built_in(own, name.parameters.as_ref().map_or(0, Vec::len)) =>
+                    && hidden::is_new_built_in(own, name.parameters.as_ref().map_or(0, Vec::len)) =>
             {
                 ddl.notice(format!("function {own} is built in, skipping"));
             }
