@@ -282,7 +282,9 @@ pub(crate) async fn configure(
     change: &SettingChange,
 ) -> Result<CommandTag, SqlError> {
     if let SettingChange::Set(name, _) | SettingChange::FromCurrent(name) = change {
-        crate::role_limits::check_scope(ddl, &shown_name(&dotted_name(name)), role.is_some(), database.is_some())?;
+        let name = shown_name(&dotted_name(name));
+        crate::role_limits::check_scope(ddl, &name, role.is_some(), database.is_some())?;
+        crate::role_limits::warn_if_unknown(ddl, &name);
     }
 
     let Some(role) = role else {
@@ -313,6 +315,9 @@ pub(crate) async fn configure_all_roles(
     }
     ddl.roles().require_superuser("alter settings globally")?;
     ddl.node.cluster.require(ALL_ROLES)?;
+    if let SettingChange::Set(name, _) | SettingChange::FromCurrent(name) = change {
+        crate::role_limits::warn_if_unknown(ddl, &shown_name(&dotted_name(name)));
+    }
 
     let Some(Descriptor::Role(mut holder)) = ddl.descriptor_to_change(SUPERUSER_OID).await? else {
         return Err(SqlError::internal("the bootstrap superuser is missing"));

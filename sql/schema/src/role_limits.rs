@@ -35,6 +35,13 @@ pub(crate) fn check_scope(ddl: &Ddl<'_>, name: &str, has_role: bool, has_databas
     ddl.node.cluster.require(ROLE_LIMITS)
 }
 
+/// A misspelled limit is a valid custom setting, which limits nothing.
+pub(crate) fn warn_if_unknown(ddl: &mut Ddl<'_>, name: &str) {
+    if name.starts_with("role_limit") && !is_role_limit(name) {
+        ddl.warning(SqlError::new("01000", format!("\"{name}\" is not a role limit, so it limits nothing")));
+    }
+}
+
 /// Checks a role that is about to be written. The roles that a limited role creates share its limits.
 pub(crate) fn check_write(ddl: &Ddl<'_>, new: &mut RoleDescriptor) -> Result<(), SqlError> {
     let catalog = ddl.catalog();

@@ -66,6 +66,14 @@ fn only_superusers_change_limits() {
             fails(&mut app, sql, "42501").await;
         }
 
+        admin.take_notices();
+        for (setting, warnings) in
+            [("app SET role_limit.wait", 1), ("ALL SET role_limits.weight", 1), ("app SET role_limit.weight", 0)]
+        {
+            passes(&mut admin, &format!("ALTER ROLE {setting} = 7")).await;
+            assert_eq!(admin.take_notices().len(), warnings, "{setting}");
+        }
+
         fails(&mut admin, "ALTER ROLE app RENAME TO free", "2BP01").await;
         fails(&mut admin, "ALTER ROLE other SET role_limit.shared_with = child", "22023").await;
         fails(&mut admin, "ALTER DATABASE postgres SET role_limit.weight = 9", "0A000").await;
