@@ -33,7 +33,7 @@ async fn passes(session: &mut Session, sql: &str) {
 
 async fn fails(session: &mut Session, sql: &str, expected: &str) {
     let Err(error) = Box::pin(run(session, sql)).await else { panic!("{sql:.200} has succeeded") };
-    let text = format!("{} {} {:?}", error.code, error.message, error.detail);
+    let text = format!("{} {} {:?} {:?}", error.code, error.message, error.detail, error.hint);
     assert!(text.contains(expected), "{sql:.200}: {text}");
 }
 
@@ -112,6 +112,19 @@ fn a_full_pool_leaves_a_reserve_for_each_other_role() {
             holds.push(session.memory().hold(4 << 20).expect("a quarter of the pool"));
             assert!(session.memory().hold(2 << 20).is_err());
         }
+    });
+}
+
+#[test]
+fn a_historical_comparison_names_the_limit() {
+    const TABLE: &str = "CREATE TABLE t AS SELECT g AS k, repeat('x', 10000) AS v FROM generate_series(1, 200) g";
+    with_limit("memory = '1MB'", async |_nodes, mut admin, mut app| {
+        passes(&mut admin, TABLE).await;
+        passes(&mut app, "SELECT set_config('app.before', clock_timestamp()::text, false)").await;
+        passes(&mut admin, "INSERT INTO t VALUES (0, ''); GRANT SELECT ON t TO app").await;
+
+        let read = "SELECT v FROM t AS OF SYSTEM TIME current_setting('app.before') LIMIT 1";
+        fails(&mut app, read, "must fit in role_limit.memory").await;
     });
 }
 

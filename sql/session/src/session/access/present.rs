@@ -9,7 +9,7 @@ use sql_bind::tree::RoutineCall;
 use sql_catalog::{Catalog, Table};
 use sql_context::interrupt::guarded;
 use sql_error::stack::{Deep, KEPT_LEVELS_MAX, contained, contained_async};
-use sql_error::{RetryScope, SqlError};
+use sql_error::{RetryScope, SqlError, code};
 use sql_execute::executor::{Projection, execute};
 use sql_execute::routines::Invocation;
 use sql_execute::{KeptRows, Running};
@@ -157,7 +157,9 @@ fn without_values(error: SqlError) -> Result<(), SqlError> {
     if error.retry != RetryScope::None {
         Err(error)
     } else if ["40", "53", "57", "58"].iter().any(|class| error.code.starts_with(class)) {
-        Err(SqlError::new(error.code, "could not compare a historical result with the current one"))
+        let hint = "The old rows must fit in role_limit.memory and --max-sql-memory-mib. Read at a later time.";
+        let plain = SqlError::new(error.code, "could not compare a historical result with the current one");
+        Err(if plain.code == code::OUT_OF_MEMORY { plain.hint(hint) } else { plain })
     } else {
         Ok(())
     }
