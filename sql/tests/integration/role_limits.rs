@@ -267,3 +267,25 @@ fn open_changes_to_a_roles_own_defaults_hold_up_nobody() {
         });
     }
 }
+
+#[test]
+fn default_privileges_do_not_outlive_their_schema() {
+    with_limit("weight = 7", async |_nodes, mut admin, mut app| {
+        passes(&mut admin, "CREATE SCHEMA brief AUTHORIZATION app").await;
+        passes(&mut admin, "SET lock_timeout = '200ms'").await;
+        passes(&mut app, "BEGIN; ALTER DEFAULT PRIVILEGES IN SCHEMA brief GRANT SELECT ON TABLES TO PUBLIC").await;
+        fails(&mut admin, "DROP SCHEMA brief", "55P03").await;
+
+        passes(&mut app, "COMMIT").await;
+        passes(&mut admin, "RESET lock_timeout; DROP SCHEMA brief").await;
+        assert_app(&mut admin, "NOT EXISTS (SELECT FROM pg_default_acl)").await;
+
+        // A role that cannot create objects in a schema does not lock it.
+        passes(&mut admin, "CREATE SCHEMA other; SET lock_timeout = '10s'").await;
+        passes(&mut app, "BEGIN; ALTER DEFAULT PRIVILEGES IN SCHEMA other GRANT SELECT ON TABLES TO PUBLIC").await;
+        passes(&mut admin, "DROP SCHEMA other").await;
+        passes(&mut app, "COMMIT").await;
+        passes(&mut admin, "DROP OWNED BY app").await;
+        assert_app(&mut admin, "NOT EXISTS (SELECT FROM pg_default_acl)").await;
+    });
+}

@@ -76,9 +76,11 @@ impl Claims {
             claims.add(Resource::Name(keys::name_lock_key(keys::Namespace::Entry, id, entry)), LockStrength::Exclusive);
         }
 
-        // That another entry names a role does not keep the role from being dropped: that entry is not locked.
-        for role in new.roles_added_to(old, &entries).into_iter().filter(|role| base.role(*role).is_some()) {
-            claims.add(Resource::Object(role), LockStrength::KeyShare);
+        // An object needs its lock even if another entry names it, because that entry can be removed meanwhile.
+        for named in
+            new.references_added_to(old, &entries, base).into_iter().filter(|id| base.descriptor(*id).is_some())
+        {
+            claims.add(Resource::Object(named), LockStrength::KeyShare);
         }
         Some(claims)
     }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Catalog, DefaultPrivileges, Descriptor};
+use crate::{Catalog, DefaultPrivileges, Descriptor, Privileges};
 
 /// A descriptor, taken apart.
 pub(super) struct Split {
@@ -51,15 +51,27 @@ impl Split {
         old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key)).cloned().collect()
     }
 
-    /// The roles that the `changed` entries name, and those that are new in the rest.
-    pub fn roles_added_to(mut self, mut old: Split, changed: &BTreeSet<String>) -> BTreeSet<u32> {
-        let mut roles = &BTreeSet::from_iter(self.rest.named_roles()) - &BTreeSet::from_iter(old.rest.named_roles());
+    /// The roles and schemas that the `changed` entries name, and the roles that are new in the rest.
+    pub fn references_added_to(
+        mut self,
+        mut old: Split,
+        changed: &BTreeSet<String>,
+        catalog: &Catalog,
+    ) -> BTreeSet<u32> {
+        let mut ids = &BTreeSet::from_iter(self.rest.named_roles()) - &BTreeSet::from_iter(old.rest.named_roles());
         for entry in self.entries.iter().filter(|entry| changed.contains(&entry.key())) {
             if let Entry::Privileges(entry) = entry {
-                roles.extend(entry.items.iter().map(|item| item.grantee).chain([entry.role]));
+                ids.extend(entry.items.iter().map(|item| item.grantee).chain([entry.role]));
+
+                // Any role can name any schema, which must not let it lock that schema.
+                if let Some(schema) = catalog.schema_by_id(entry.schema_id)
+                    && catalog.enabled_roles(entry.role, schema.database_id).may(schema.securable(), Privileges::CREATE)
+                {
+                    ids.insert(schema.id);
+                }
             }
         }
-        roles
+        ids
     }
 
     fn by_key(&self) -> BTreeMap<String, &Entry> {
