@@ -126,7 +126,7 @@ pub fn find_locked_keys(
     let mut cursor = reader.cursor(&from, &to, false);
     while cursor.advance()? {
         let is_spent = search.entries == 0 || search.bytes == 0;
-        search.entries = search.entries.saturating_sub(1);
+        search.count_entry();
         let Some(key) = keys::decode_replicated_locks(cursor.key()) else { continue };
         if is_spent {
             return Ok(Some(key.into()));

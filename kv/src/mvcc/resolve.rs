@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use clock::Timestamp;
+use tokio::time::Instant;
 
 use super::key;
 use super::key_walk::{Next, walk_keys};
@@ -152,11 +153,25 @@ pub struct Search {
     pub entries: usize,
     /// From so many intents on that have no other key between them, they are told as one span.
     pub neighbours_min: usize,
+    /// When it stops early. It still looks at one key or more.
+    pub deadline: Option<Instant>,
 }
 
 impl Search {
     /// One that finds all there is, key by key.
-    pub const UNBOUNDED: Search = Search { bytes: usize::MAX, entries: usize::MAX, neighbours_min: usize::MAX };
+    pub const UNBOUNDED: Search =
+        Search { bytes: usize::MAX, entries: usize::MAX, neighbours_min: usize::MAX, deadline: None };
+
+    /// The keys between two readings of the clock.
+    const CLOCK_INTERVAL: usize = 256;
+
+    /// Counts one key. After the deadline, that uses up all the others too.
+    pub(super) fn count_entry(&mut self) {
+        self.entries = self.entries.saturating_sub(1);
+        if self.entries.is_multiple_of(Self::CLOCK_INTERVAL) && self.deadline.is_some_and(|at| at <= Instant::now()) {
+            self.entries = 0;
+        }
+    }
 }
 
 /// Adds to `found` where in `[start, end)` the transaction has intents, as single keys and as spans that hold no other key. Answers where
@@ -173,23 +188,25 @@ pub fn find_intents(
 ) -> Result<Option<Bytes>, EngineError> {
     // How many keys in a row have had one, and the prefix of the last.
     let (mut neighbours, mut last, mut resume) = (0, Vec::new(), None);
+    let neighbours_min = search.neighbours_min;
     let end_neighbours = |found: &mut Vec<Span>, neighbours: &mut usize, last: &[u8]| {
-        if std::mem::take(neighbours) >= search.neighbours_min {
-            found.truncate(found.len() + 1 - search.neighbours_min);
+        if std::mem::take(neighbours) >= neighbours_min {
+            found.truncate(found.len() + 1 - neighbours_min);
             found.last_mut().expect("the first of them is left").end = keys::next(&key::unescaped(last));
         }
     };
     walk_keys(reader, (start, end), false, Timestamp::MAX, &mut |prefix, timestamp, value| {
         let is_own = timestamp.is_none() && Intent::owner_of(value)? == txn;
-        let share = if neighbours < search.neighbours_min { 1 } else { SPAN_FACTOR };
+        let share = if neighbours < neighbours_min { 1 } else { SPAN_FACTOR };
         let bytes = if is_own { (prefix.len() + value.len()) / share } else { 0 };
         if search.entries == 0 || (bytes > search.bytes && !found.is_empty()) {
             resume = Some(key::unescaped(prefix));
             return Ok(Next::Stop);
         }
-        (search.entries, search.bytes) = (search.entries.saturating_sub(1), search.bytes.saturating_sub(bytes));
+        search.count_entry();
+        search.bytes = search.bytes.saturating_sub(bytes);
         if is_own {
-            if neighbours < search.neighbours_min {
+            if neighbours < neighbours_min {
                 found.push(Span { start: key::unescaped(prefix), end: Bytes::new() });
             }
             neighbours += 1;

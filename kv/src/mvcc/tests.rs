@@ -2,6 +2,7 @@
 
 mod model;
 mod script;
+mod search;
 
 use super::{Garbage, MvccStats, key, remove_garbage};
 use crate::engine::{EngineError, Overlay};

@@ -13,9 +13,11 @@
 //! latches either; whoever meets it asks the record.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Replica;
 use super::send::Phase;
@@ -25,7 +27,10 @@ use crate::evaluate;
 use crate::mvcc::{self, Search};
 
 /// One step. Larger ones keep the range's other commands waiting behind theirs, and save little unless they are one span.
-const STEP: Search = Search { bytes: 1 << 20, entries: 200_000, neighbours_min: 128 };
+const STEP: Search = Search { bytes: 1 << 20, entries: 200_000, neighbours_min: 128, deadline: None };
+
+/// Well below the request timeout. A walk that outlasts its request resolves nothing, and competes with the retry for CPU time.
+const STEP_TIME: Duration = Duration::from_secs(1);
 
 /// [`mvcc::find_intents`], or its like.
 type Find = fn(&dyn Reader, (&[u8], &[u8]), TxnId, &mut Search, &mut Vec<Span>) -> Result<Option<Bytes>, EngineError>;
@@ -77,6 +82,7 @@ impl Replica {
         let mut search = if has_ended { STEP } else { Search { neighbours_min: usize::MAX, ..STEP } };
         let (replica, txn) = (self.handle(), resolve.txn);
         let walk = move || {
+            search.deadline = Some(Instant::now() + STEP_TIME);
             let ((view, reader), mut found) = (replica.read_view()?, Vec::new());
             while let Some(span) = rest.pop_front() {
                 if !evaluate::is_span_within(&span, &view.descriptor) {
