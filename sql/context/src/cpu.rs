@@ -2,7 +2,7 @@
 //!
 //! | work | measured by | pauses |
 //! |---|---|---|
-//! | a session's task | the time that its polls occupy a thread | between messages and statements, in routines, between rows |
+//! | a session's task | the thread's CPU clock around each poll | between messages and statements, in routines, between rows |
 //! | a query thread | the thread's CPU clock | wherever it checks for interrupts |
 //!
 //! A session pauses only where it calls [`pause`], so never while it commits its writes or refreshes the catalog for others.
@@ -38,7 +38,7 @@ pub struct SessionMeter {
     activity: Arc<Activity>,
     /// The start of the part of the current poll that is not yet counted.
     polled_at: Instant,
-    /// The thread's CPU time then, if the poll has left the runtime's workers.
+    /// The thread's CPU time then, unless the role has no competitor: reading it takes a system call.
     thread_time: Option<Duration>,
     reported_at: Option<Instant>,
     unreported: Duration,
@@ -93,7 +93,8 @@ impl SessionMeter {
                 return work.poll(context);
             };
 
-            (meter.polled_at, meter.thread_time) = (Instant::now(), None);
+            meter.polled_at = Instant::now();
+            meter.thread_time = meter.share.scheduler.has_competitor(meter.share.role).then(thread_time);
             METER.set(Some(meter));
             let _polling = Polling(&mut own);
             work.poll(context)
@@ -103,7 +104,9 @@ impl SessionMeter {
 
     fn count(&mut self) {
         let now = Instant::now();
-        let worked = self.thread_time.map_or(now - self.polled_at, |before| thread_time().saturating_sub(before));
+        // In simulation no time elapses, so the real CPU clock has no effect.
+        let elapsed = now - self.polled_at;
+        let worked = self.thread_time.map_or(elapsed, |before| thread_time().saturating_sub(before).min(elapsed));
         self.unreported += worked;
         self.since_ticket += worked;
         if self.since_ticket < SLICE && self.reported_at.is_some_and(|at| now - at < REPORT_INTERVAL) {
@@ -148,6 +151,14 @@ pub fn must_yield() -> bool {
         meter.share.scheduler.has_competitor(meter.share.role) && meter.polled_at.elapsed() >= SLICE
     };
     METER.with_borrow(|meter| meter.as_deref().is_some_and(is_over))
+}
+
+/// Like [`must_yield`], but only while the session's role is ahead of its share.
+pub fn is_overdrawn() -> bool {
+    let is_ahead = |meter: &SessionMeter| {
+        charge(&meter.share, Duration::ZERO).is_some_and(|ticket| next_step(&meter.share, ticket).is_some())
+    };
+    must_yield() && METER.with_borrow(|meter| meter.as_deref().is_some_and(is_ahead))
 }
 
 /// Waits until the calling session's role has earned the session's last slice.

@@ -188,6 +188,10 @@ impl<'p> Execution<'p> {
             return Ok(());
         }
         self.looked_at = self.steps;
+        if self.handoff.is_some() && self.budget < usize::MAX && sql_context::cpu::is_overdrawn() {
+            // A query can pause only on a thread of its own.
+            self.budget = self.budget.min(self.steps - 1);
+        }
         if self.handoff.is_some() && self.is_over_budget() {
             // A loop that never waits cannot move. This applies the session's limits and frees the thread's other tasks.
             return interrupt::guarded(interrupt::check);

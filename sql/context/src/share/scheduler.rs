@@ -33,7 +33,7 @@ const STANDBY: f64 = 0.1;
 /// A role's demand exceeds its use by this multiple of it, but by at most one CPU.
 const GROWTH: f64 = 3.0;
 /// The fraction of its nominal share that a role keeps, however little CPU time the node's SQL work gets.
-const SHARE_MIN: f64 = 0.2;
+const SHARE_MIN: f64 = 0.4;
 /// A role with this many statements waiting, on average, is starved.
 const FULL_PRESSURE: f64 = 0.5;
 /// The lowest rate, in CPUs.
