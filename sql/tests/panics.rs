@@ -52,8 +52,11 @@ fn is_foreground() -> bool {
     tokio::task::try_id().is_none()
 }
 
+/// A query may scan on a task of its own, so only its key tells its request from those of background tasks.
+const MARKED_SCAN: &str = "SET LOCAL vectorize = always; SELECT count(*) FROM words WHERE word > 'fuse'";
+
 fn is_scan(kind: &RequestKind) -> bool {
-    matches!(kind, RequestKind::Scan(_))
+    matches!(kind, RequestKind::Scan(scan) if scan.start.windows(4).any(|bytes| bytes == b"fuse"))
 }
 
 fn is_get(kind: &RequestKind) -> bool {
@@ -92,6 +95,7 @@ fn panic_ends_statement() {
         let (mut one, mut other) = (session(&nodes[0]).await, session(&nodes[0]).await);
         let table = "CREATE TABLE t (a int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)";
         run(&mut one, table).await.expect("the table is made");
+        run(&mut one, "CREATE TABLE words (word text PRIMARY KEY)").await.expect("the table is made");
         run(&mut other, "SET lock_timeout = '20s'").await.expect("it is set");
 
         // A statement by itself may write as it commits, and of that it is not known whether it has happened.
@@ -100,7 +104,7 @@ fn panic_ends_statement() {
         let block = "BEGIN; UPDATE t SET n = n + 1; UPDATE t SET n = n + 1; COMMIT";
         let cases: [(&str, Fused, &str, &[&str]); 7] = [
             ("a read by key", is_get, "SELECT * FROM t WHERE a = 1", ended),
-            ("a query, apart", is_scan, "SET LOCAL vectorize = always; SELECT count(*) FROM t", ended),
+            ("a query, apart", is_scan, MARKED_SCAN, ended),
             ("an insert", is_put, "INSERT INTO t VALUES (3, 0)", unknown),
             ("an update by key", is_put, "UPDATE t SET n = n + 1 WHERE a = 1", unknown),
             ("an update by a query", is_put, by_query, unknown),
@@ -120,7 +124,7 @@ fn panic_ends_statement() {
 
         // In a block, what was done before is rolled back too.
         run(&mut one, "BEGIN; UPDATE t SET n = 7 WHERE a = 1").await.expect("it is changed");
-        assert_eq!(panics(&mut one, &fuse, is_scan, "SELECT count(*) FROM t").await, "XX000");
+        assert_eq!(panics(&mut one, &fuse, is_scan, "SELECT count(*) FROM words WHERE word > 'fuse'").await, "XX000");
         assert_eq!(run(&mut one, "SELECT 1").await.expect_err("the block has failed").code, "25P02");
         run(&mut other, "UPDATE t SET n = n + 1 WHERE a = 1").await.expect("nothing is locked");
         run(&mut one, "ROLLBACK").await.expect("it ends");
