@@ -22,8 +22,6 @@ const KNOWN_CYCLES: &[&str] = &[
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{access, constraints, eval, expr, rel}",
-    "sql-execute::executor::{aggregate, buffer, column_scan, cursor, flow, join, \
-     lock, lookup, pipeline, scan, set_operation, sort, source, system_scan, vectorized, window}",
     "sql-parser::grammar::{call, expression}",
     "sql-session::session::{plan, prepared, utility}",
 ];

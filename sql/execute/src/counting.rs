@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use sql_bind::tree::Scan;
 use sql_catalog::{Catalog, Table};
 use sql_context::SessionBase;
 use sql_context::activity::Activity;
+use sql_plan::physical::Scan;
 use sql_stats::{Counter, NodeStats, Recorder, TableChanges};
 
 use crate::Running;

@@ -35,6 +35,7 @@ mod lock;
 mod locking_cursor;
 mod lookup;
 mod mode;
+mod open;
 mod physical;
 mod pipeline;
 mod point;
@@ -72,11 +73,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Columns, Rel};
+use sql_bind::tree::{ColumnId, Columns};
 use sql_context::memory::Account;
 use sql_context::{SessionBase, interrupt};
 use sql_error::{RetryScope, SqlError, code};
 use sql_plan::QueryPlan;
+use sql_plan::physical::NodeId;
 use sql_types::Datum;
 
 use crate::Running;
@@ -93,6 +95,7 @@ const BYTES_A_STEP: usize = 64;
 pub struct Execution<'p> {
     running: &'p Running,
     plan: &'p QueryPlan,
+    open: cursor::Opener,
     /// The value of each column, by ID.
     row: Vec<Datum>,
     /// The work done so far, when it was last looked whether to go on, and from how much on the query counts as large.
@@ -106,13 +109,13 @@ pub struct Execution<'p> {
     /// Whether the settings allow batches.
     vectorizes: bool,
     /// The mode of each operator.
-    physical: physical::PhysicalPlan<'p>,
+    physical: physical::Modes<'p>,
     /// Present while it runs on its session's thread and can leave it.
     handoff: Option<&'p handoff::Handoff>,
     /// It is large, so its scans go through the column cache.
     uses_column_cache: bool,
     /// Operators whose first rows have been read ahead, until they are opened.
-    started: BTreeMap<usize, cursor::Opened<'p>>,
+    started: BTreeMap<NodeId, cursor::Opened<'p>>,
     /// Its statement has not written anything yet, and will not before this is over.
     is_before_writes: bool,
     /// Where its memory is counted.
@@ -120,14 +123,14 @@ pub struct Execution<'p> {
     /// What outlives the operators that made it: by subquery, by WITH query, by operator, by recursion.
     subqueries: BTreeMap<usize, subquery::Cache>,
     spools: BTreeMap<usize, source::Spool<'p>>,
-    probes: BTreeMap<usize, join::ProbeState<'p>>,
+    probes: BTreeMap<NodeId, join::ProbeState<'p>>,
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
     /// The settings that `subqueries` and `probes` are valid for, once the statement has changed them.
     cached_for: Option<Arc<SessionBase>>,
     /// Prefetched index lookups, by scan operator.
-    lookups: BTreeMap<usize, lookup::LookupCache<'p>>,
+    lookups: BTreeMap<NodeId, lookup::LookupCache<'p>>,
     /// The keys that hash joins accept from a scan, by operator.
-    key_filters: BTreeMap<usize, Vec<(ColumnId, Arc<KeyFilter>)>>,
+    key_filters: BTreeMap<NodeId, Vec<(ColumnId, Arc<KeyFilter>)>>,
     /// Created on first use.
     spill_space: OnceLock<SpillSpace>,
     /// Columns of the tables whose reads are not verified, since locking a row reveals that it has changed.
@@ -139,9 +142,9 @@ pub struct Execution<'p> {
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
-    flow_failures: BTreeMap<usize, String>,
+    flow_failures: BTreeMap<NodeId, String>,
     /// For EXPLAIN ANALYZE, by operator.
-    statistics: Option<BTreeMap<usize, explain::Statistics>>,
+    statistics: Option<BTreeMap<NodeId, explain::Statistics>>,
 }
 
 impl<'p> Execution<'p> {
@@ -150,6 +153,7 @@ impl<'p> Execution<'p> {
         Execution {
             running,
             plan,
+            open: open::open,
             row: vec![Datum::Null; plan.columns.len()],
             steps: 0,
             looked_at: 0,
@@ -157,7 +161,7 @@ impl<'p> Execution<'p> {
             rows_left: usize::MAX,
             demand: Demand::All,
             vectorizes: false,
-            physical: physical::PhysicalPlan::default(),
+            physical: physical::Modes::default(),
             handoff: None,
             uses_column_cache: false,
             started: BTreeMap::new(),
@@ -253,11 +257,6 @@ pub fn is_row_error(error: &SqlError) -> bool {
     let is_of_values = CLASSES.iter().any(|class| error.code.starts_with(class))
         || matches!(error.code, code::NOT_NULL_VIOLATION | code::CHECK_VIOLATION);
     is_of_values && error.retry == RetryScope::None
-}
-
-/// Tells an operator from the others of its plan.
-fn identity(rel: &Rel) -> usize {
-    std::ptr::from_ref(rel).addr()
 }
 
 /// Does work whose allocations are not the query's: the storage engine's, or those of rows that another thread frees.

@@ -21,7 +21,7 @@ pub(crate) const LOOKUP_COST: f64 = 200.0;
 const ROWS_MAX: f64 = 1e15;
 
 /// How many rows an operator gives each time that it runs; at least 1. Where none of its tables has statistics, 10,000 at most.
-pub fn estimate(rel: &Rel) -> f64 {
+pub(crate) fn estimate(rel: &Rel) -> f64 {
     rows(rel, &Analyzed::of([rel])).max(1.0)
 }
 
@@ -99,7 +99,7 @@ fn rows_of_call(call: &Expr) -> f64 {
 }
 
 /// How many rows the paths of a scan lead to.
-pub(crate) fn rows_read(scan: &Scan) -> f64 {
+pub fn rows_read(scan: &Scan) -> f64 {
     let guess = |path: &Path| {
         let rows = match path.equal_within_region(&scan.table).is_empty() && !path.is_search() {
             true => TABLE_ROWS,

@@ -7,7 +7,7 @@
 //! A subquery is planned by itself. An equality with an outer column becomes a [`sql_bind::tree::Probe`], as in a join. A test
 //! of existence may become a semi or anti join. Other subqueries stay expressions, whose lookups the executor batches.
 //!
-//! [`estimate()`] goes by the statistics of tables, and takes those that have none for equally large. Either may be wrong, so a probe
+//! Estimation goes by the statistics of tables, and takes those that have none for equally large. Either may be wrong, so a probe
 //! chooses between its index and its hash table while it runs. A join through an index looks many rows up at once.
 //!
 //! Invariants:
@@ -19,12 +19,12 @@ mod estimate;
 pub mod logical;
 pub mod mutation;
 mod optimizer;
-mod physical;
+pub mod physical;
 mod planner;
 mod rules;
 mod write;
 
-pub use estimate::estimate;
+pub use estimate::rows_read;
 pub use optimizer::explain_logical;
 pub use planner::QueryPlan;
 pub use write::{StepPlan, WritePlan};

@@ -1,11 +1,15 @@
 //! Builds the executor's tree from an optimized logical plan.
 
 mod batching;
+pub(crate) mod convert;
 mod index_only;
+mod plan;
 mod postpone;
 mod prune;
 
 pub(crate) use index_only::covering_index;
+pub use plan::{CtePlan, NodeId, PhysicalNode, PhysicalPlan, Subplans};
+pub use sql_bind::tree::{Access, Bound, Equal, Path, Probe, Scan, SearchOperator, SetOperation};
 
 use sql_bind::tree::{Columns, Expr, Node, Rel, SetKind};
 use sql_error::stack::level;

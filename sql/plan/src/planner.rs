@@ -10,14 +10,17 @@ use sql_error::stack::level;
 
 use crate::logical::{Context, Output, inline_ctes};
 use crate::optimizer::{is_simple, optimize};
-use crate::physical::{self, Usage};
+use crate::physical::convert::Converter;
+use crate::physical::{self, PhysicalPlan, Subplans, Usage};
 use crate::rules::{self, Query, TreeRule};
 
 /// A planned query.
 #[derive(Debug)]
 pub struct QueryPlan {
     /// What gives its rows.
-    pub rel: Rel,
+    pub root: PhysicalPlan,
+    /// The plans of its subqueries.
+    pub subplans: Subplans,
     /// What it gives for each row.
     pub outputs: Vec<Expr>,
     /// The statement's columns, by ID.
@@ -32,7 +35,17 @@ impl QueryPlan {
         Self::plan(rel, outputs, columns, false)
     }
 
-    /// The same, for the query that finds the rows which its statement locks and changes.
+    /// The plan of one of its subqueries.
+    pub fn subplan(&self, subquery: &Subquery) -> &PhysicalPlan {
+        &self.subplans[&subquery.id]
+    }
+
+    /// A plan with the same columns and subqueries, for operators that were taken from this one.
+    pub fn part(&self, root: PhysicalPlan, outputs: Vec<Expr>, traits: Traits) -> QueryPlan {
+        QueryPlan { root, subplans: self.subplans.clone(), outputs, columns: self.columns.clone(), traits }
+    }
+
+    /// Plans the query that finds the rows which its statement locks and changes.
     pub(crate) fn for_change(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
         Self::plan(rel, outputs, columns, true)
     }
@@ -53,7 +66,15 @@ impl QueryPlan {
         let Query { mut rel, mut outputs, .. } = query;
         physical::build(&mut rel, &mut outputs, usage, &planner.context);
         let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
-        Arc::new(QueryPlan { rel, outputs, columns: planner.context.take_columns(), traits })
+        let mut converter = Converter::default();
+        let root = converter.convert(rel);
+        let subplans = planner
+            .planned()
+            .subqueries
+            .iter()
+            .map(|(id, subquery)| (*id, Arc::new(converter.convert(subquery.rel.clone()))))
+            .collect();
+        Arc::new(QueryPlan { root, subplans, outputs, columns: planner.context.take_columns(), traits })
     }
 }
 

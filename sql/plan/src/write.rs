@@ -11,9 +11,10 @@ use sql_bind::dml::{
     BoundAction, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundStep, BoundWrite, MergeAction,
     RowExprs,
 };
-use sql_bind::tree::{Expr, Node, Op, Traits};
+use sql_bind::tree::{Expr, Op, Traits};
 use sql_catalog::Table;
 
+use crate::physical::PhysicalNode;
 use crate::planner::QueryPlan;
 
 /// A planned statement that modifies rows.
@@ -99,8 +100,8 @@ fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<R
 /// Whether its values call `current_setting`. A trigger or the RETURNING list of an earlier row may change the result.
 fn returns_setting(source: &QueryPlan) -> bool {
     let mut found = source.outputs.iter().any(reads_setting);
-    source.rel.walk(&mut |part| {
-        if matches!(part.node, Node::Values(..) | Node::Map(..)) {
+    source.root.walk(&mut |part| {
+        if matches!(part.node, PhysicalNode::Values { .. } | PhysicalNode::Map { .. }) {
             part.node.for_each_expr(|expr| found |= reads_setting(expr));
         }
     });
@@ -148,7 +149,7 @@ fn interfere(defaults: &RowExprs, source: &QueryPlan) -> bool {
     }
 
     let sequences = drawn_sequences(&defaults.outputs).zip(drawn_sequences(&source.outputs));
-    source.rel.traits().has(Traits::EFFECTS)
+    source.root.traits().has(Traits::EFFECTS)
         || sequences.is_none_or(|(one, other)| one.iter().any(|sequence| other.contains(sequence)))
 }
 

@@ -59,8 +59,8 @@ pub fn depends_on_session(expr: &Expr) -> bool {
         }
 }
 
-impl Rel {
-    /// Whether its rows may differ after the session changes a setting or its role.
+impl Expr {
+    /// Whether its value may depend on a setting or the role. Subqueries are not searched.
     pub fn reads_settings(&self) -> bool {
         let has_output_setting = |ty| matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Bytea);
         let reads = |part: &Expr| match part.op {
@@ -69,10 +69,17 @@ impl Rel {
             _ => depends_on_session(part) || (converts_text(part) && types(part).any(has_output_setting)),
         };
 
+        any_part(self, reads)
+    }
+}
+
+impl Rel {
+    /// Whether its rows may differ after the session changes a setting or its role.
+    pub fn reads_settings(&self) -> bool {
         let mut found = false;
         self.walk_with_subplans(&mut |rel| {
             found |= matches!(rel.node, Node::System(..));
-            rel.node.for_each_expr(|expr| found |= any_part(expr, reads));
+            rel.node.for_each_expr(|expr| found |= expr.reads_settings());
         });
         found
     }

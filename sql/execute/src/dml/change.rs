@@ -15,11 +15,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use shortcuts::Shortcut;
 use sql_bind::dml::{BoundChange, CurrentOf};
-use sql_bind::tree::{Comparison, Equal, EvalContext, Expr, Node, Op, Path, Scan, Traits};
+use sql_bind::tree::{Comparison, EvalContext, Expr, Op, Traits};
 use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
+use sql_plan::physical::{Equal, Path, PhysicalNode, Scan};
 use sql_types::{PgType, row_bytes};
 use txn::{Isolation, KeyValue, LockStrength};
 
@@ -106,11 +107,11 @@ impl ChangePlan {
         held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
-        let (_, rel) = self.source.rel.unfiltered();
+        let (_, rel) = self.source.root.unfiltered();
         let scan = match &rel.node {
-            Node::Scan(scan) => scan,
+            PhysicalNode::Scan(scan) => scan,
             // The optimizer has found that the conditions never hold.
-            Node::Values(_, rows) if rows.is_empty() => return Ok(()),
+            PhysicalNode::Values { rows, .. } if rows.is_empty() => return Ok(()),
             _ => return Err(SqlError::internal("one table is not read by a scan")),
         };
 
@@ -155,8 +156,8 @@ impl ChangePlan {
 
     /// Whether the conditions are certain to hold for every row that the access path finds.
     fn accepts_all_scanned(&self) -> bool {
-        let (conditions, rel) = self.source.rel.unfiltered();
-        let Node::Scan(scan) = &rel.node else { return false };
+        let (conditions, rel) = self.source.root.unfiltered();
+        let PhysicalNode::Scan(scan) = &rel.node else { return false };
         conditions.iter().all(|condition| repeats_varchar_key(scan, condition))
     }
 
@@ -179,7 +180,7 @@ impl ChangePlan {
     /// A row that was read directly, if it meets the conditions.
     fn select(&self, KeyValue { key, value }: KeyValue, running: &Running) -> Result<Option<Found>, SqlError> {
         let old = decode_row(&self.table, &value)?;
-        let holds = all_hold(self.source.rel.unfiltered().0, &EvalContext { row: &old, ..running.eval_context() })?;
+        let holds = all_hold(self.source.root.unfiltered().0, &EvalContext { row: &old, ..running.eval_context() })?;
         Ok(holds.then(|| Found { key, old, values: Vec::new() }))
     }
 

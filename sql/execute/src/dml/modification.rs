@@ -12,9 +12,10 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select, select_all};
 use sql_bind::dml::BoundAction;
-use sql_bind::tree::{Node, StepSource, Traits};
+use sql_bind::tree::{StepSource, Traits};
 use sql_catalog::Table;
 use sql_error::SqlError;
+use sql_plan::physical::PhysicalNode;
 use sql_plan::{QueryPlan, StepPlan, WritePlan};
 
 use super::change::ChangePlan;
@@ -401,8 +402,8 @@ impl WithSteps {
 /// A WITH query has side effects if it advances an earlier one that has.
 fn with_effects_of_inputs(mut plan: Arc<QueryPlan>, earlier: &[(String, Step)]) -> Arc<QueryPlan> {
     let mut inherits = false;
-    plan.rel.clone().filter(plan.outputs.clone()).walk_with_subplans(&mut |rel| {
-        if let Node::Step(StepSource::Query(place), ..) = rel.node {
+    plan.root.clone().filter(plan.outputs.clone()).walk_with_subplans(&plan.subplans, &mut |rel| {
+        if let PhysicalNode::Step { source: StepSource::Query(place), .. } = rel.node {
             inherits |= earlier.get(place).is_some_and(|(_, step)| step.has_optional_effects());
         }
     });

@@ -15,8 +15,9 @@
 use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Rel};
+use sql_bind::tree::{Aggregate, AggregateCall, ColumnId};
 use sql_functions::Accumulator;
+use sql_plan::physical::PhysicalPlan;
 use sql_storage::pack;
 use sql_types::{Datum, row_bytes};
 
@@ -39,7 +40,11 @@ struct Group {
     accumulators: Vec<Accumulator>,
 }
 
-pub(super) async fn open<'p>(rel: &'p Rel, aggregate: &'p Aggregate, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(
+    rel: &'p PhysicalPlan,
+    aggregate: &'p Aggregate,
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
     let sets = sets_of(aggregate);
     let mut table = GroupTable::new(aggregate);
 

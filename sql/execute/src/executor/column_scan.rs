@@ -12,14 +12,15 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Columns, Expr, Rel, Scan};
+use sql_bind::tree::{ColumnId, Columns, Expr};
 use sql_context::memory::Account;
 use sql_error::SqlError;
+use sql_plan::physical::{PhysicalPlan, Scan};
 use txn::{ScanRequest, Span};
 
 use super::cursor::{Batches, Operator};
 use super::kernels::sees_changing_settings;
-use super::{Execution, Result, aside, aside_async, identity};
+use super::{Execution, Result, aside, aside_async};
 use crate::column_cache::ColumnKey;
 use crate::columns::{BATCH_ROWS, BatchBuilder};
 use condition::PageFilter;
@@ -27,7 +28,7 @@ use source::{ColumnPage, Source};
 use workers::Workers;
 
 pub(super) struct ColumnScan<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     scan: &'p Scan,
     source: Source,
     /// If there are any, they read in place of the source.
@@ -44,7 +45,7 @@ pub(super) struct ColumnScan<'p> {
 
 impl<'p> ColumnScan<'p> {
     /// For a scan that is this one request; `None` where columns cannot serve it, or would not pay.
-    pub fn new(rel: &'p Rel, scan: &'p Scan, rest: ScanRequest, run: &Execution<'p>) -> Option<Self> {
+    pub fn new(rel: &'p PhysicalPlan, scan: &'p Scan, rest: ScanRequest, run: &Execution<'p>) -> Option<Self> {
         let (conditions, mut is_correlated) = (rel.unfiltered().0, false);
         scan.access.for_each_expr(&mut |value| is_correlated |= value.uses(|_| true));
         if is_correlated || conditions.iter().any(|condition| sees_changing_settings(condition, run.plan)) {
@@ -74,7 +75,7 @@ impl<'p> ColumnScan<'p> {
     }
 
     /// For a part of a scan that is distributed.
-    pub fn over(rel: &'p Rel, scan: &'p Scan, span: Span, run: &Execution<'p>) -> Result<Self> {
+    pub fn over(rel: &'p PhysicalPlan, scan: &'p Scan, span: Span, run: &Execution<'p>) -> Result<Self> {
         let opened = ColumnScan::new(rel, scan, Assignment::request(span), run);
         opened.ok_or_else(|| SqlError::internal("a distributed scan cannot be read as columns"))
     }
@@ -103,7 +104,7 @@ impl<'p> ColumnScan<'p> {
             selected.or_else(|error| if super::is_row_error(&error) { Ok(()) } else { Err(error) })?;
         }
         if let Some(statistics) = &mut run.statistics {
-            let statistics = statistics.entry(identity(self.rel.unfiltered().1)).or_default();
+            let statistics = statistics.entry(self.rel.unfiltered().1.id).or_default();
             statistics.rows_read += self.page.rows as u64;
             statistics.rows_cached += if self.page.was_cached { self.page.rows as u64 } else { 0 };
             statistics.workers = self.workers.as_ref().map_or(0, Workers::launched);

@@ -1,20 +1,15 @@
 //! An operator of a plan under way.
 
-mod overflow;
-
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
-use sql_bind::tree::{JoinKind, Node, Rel, Traits};
+use sql_bind::tree::Traits;
 use sql_error::SqlError;
 use sql_error::stack::level_async;
+use sql_plan::physical::PhysicalPlan;
 use tokio::time::Instant;
 
-use super::lookup::LookupCache;
 use super::mode::Mode;
-use super::{
-    Execution, Result, aggregate, buffer, identity, is_row_error, join, lock, pipeline, scan, set_operation, sort,
-    source, vectorized, window,
-};
+use super::{Execution, Result, is_row_error};
 use crate::columns::BatchBuilder;
 
 /// A running node of a plan.
@@ -52,9 +47,12 @@ pub(super) trait Batches<'p>: Send {
 
 pub(super) type Opened<'p> = Box<dyn Operator<'p> + 'p>;
 
+/// Creates the operator for a node. An operator reads its inputs through cursors, without knowing their kinds.
+pub(super) type Opener = for<'a, 'p> fn(&'p PhysicalPlan, &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>>;
+
 /// The rows of an operator, which starts when the first is asked for.
 pub(super) struct Cursor<'p> {
-    pub rel: &'p Rel,
+    pub rel: &'p PhysicalPlan,
     state: State<'p>,
 }
 
@@ -76,18 +74,23 @@ impl<'p> Operator<'p> for Failed {
 }
 
 impl<'p> Cursor<'p> {
-    pub fn new(rel: &'p Rel) -> Self {
+    pub fn new(rel: &'p PhysicalPlan) -> Self {
         Cursor { rel, state: State::New }
     }
 
     /// With something in the operator's place.
-    pub fn prepared(rel: &'p Rel, operator: Opened<'p>) -> Self {
+    pub fn prepared(rel: &'p PhysicalPlan, operator: Opened<'p>) -> Self {
         Cursor { rel, state: State::Prepared(operator) }
     }
 
     /// The operator, if it has started and not ended.
-    fn into_operator(self) -> Option<Opened<'p>> {
+    pub fn into_operator(self) -> Option<Opened<'p>> {
         if let State::Open(operator) = self.state { Some(operator) } else { None }
+    }
+
+    /// As [`Operator::rows_left_max`].
+    pub fn rows_left_max(&self) -> Option<usize> {
+        if let State::Open(operator) = &self.state { operator.rows_left_max() } else { None }
     }
 
     /// Whether it has started, and can give its next rows without converting them to values.
@@ -96,7 +99,7 @@ impl<'p> Cursor<'p> {
     }
 
     /// The rows of the first input of an operator.
-    pub fn below(rel: &'p Rel) -> Self {
+    pub fn below(rel: &'p PhysicalPlan) -> Self {
         Cursor::new(&rel.inputs[0])
     }
 
@@ -163,9 +166,8 @@ impl<'p> Cursor<'p> {
     async fn start(&mut self, run: &mut Execution<'p>) -> Result<()> {
         self.state = State::Open(match std::mem::replace(&mut self.state, State::New) {
             State::Prepared(operator) => operator,
-            _ if let Some(started) = run.started.remove(&identity(self.rel)) => started,
-            _ if let Some(prefetched) = LookupCache::open(self.rel, run) => Box::new(prefetched),
-            _ => level_async(open(self.rel, run)).await?,
+            _ if let Some(started) = run.started.remove(&self.rel.id) => started,
+            _ => level_async((run.open)(self.rel, run)).await?,
         });
         Ok(())
     }
@@ -180,7 +182,7 @@ impl<'p> Cursor<'p> {
             self.state = State::Done;
         }
         if let (Some(statistics), Some(begun)) = (&mut run.statistics, begun) {
-            statistics.entry(identity(self.rel)).or_default().count(is_first, rows, begun.elapsed());
+            statistics.entry(self.rel.id).or_default().count(is_first, rows, begun.elapsed());
         }
     }
 }
@@ -191,60 +193,13 @@ fn now() -> Instant {
 }
 
 /// Whether an operator is opened as one that has [`Operator::batches`].
-fn opens_with_batches(rel: &Rel, run: &Execution<'_>) -> bool {
-    let has_batches = || scan::of(rel).is_some() || run.physical.mode(rel) != Mode::Rows;
-    run.vectorizes && has_batches() && !run.started.contains_key(&identity(rel))
+fn opens_with_batches(rel: &PhysicalPlan, run: &Execution<'_>) -> bool {
+    let has_batches = || rel.as_scan().is_some() || run.physical.mode(rel) != Mode::Rows;
+    run.vectorizes && has_batches() && !run.started.contains_key(&rel.id)
 }
 
 impl<'p> Operator<'p> for Cursor<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move { Cursor::next(self, run).await })
     }
-}
-
-fn open<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
-    match run.physical.mode(rel) {
-        Mode::Rows if overflow::applies(rel, run) => Box::pin(overflow::open(rel, run)),
-        Mode::Rows => open_rows(rel, run),
-        Mode::Vectorized => open_vectorized(rel, run),
-        Mode::Distributed => Box::pin(vectorized::over_nodes::open(rel, run)),
-    }
-}
-
-/// Opens an operator for a large input, at the gateway.
-pub(super) fn open_vectorized<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
-    Box::pin(async move {
-        run.scale_up().await;
-        if vectorized::takes(rel, run.plan) { vectorized::open(rel, run).await } else { open_rows(rel, run).await }
-    })
-}
-
-fn open_rows<'a, 'p>(rel: &'p Rel, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
-    let opened = match &rel.node {
-        Node::Scan(table) => return Box::pin(scan::open(rel, table, run)),
-        Node::Filter(_) if let Some(table) = scan::of(rel) => return Box::pin(scan::open(rel, table, run)),
-        Node::Functions(calls, number) => return Box::pin(source::functions(calls, *number, run)),
-        Node::Join(JoinKind::Full, on) => return Box::pin(join::full(rel, on, run)),
-        Node::Probe(probe) => return Box::pin(join::probe(rel, probe, run)),
-        Node::Aggregate(groups) => return Box::pin(aggregate::open(rel, groups, run)),
-        Node::Sort(keys, needed) => return Box::pin(sort::open(rel, keys, needed, run)),
-        Node::Limit(counts, ties) => return Box::pin(pipeline::limit(rel, counts, ties, run)),
-        Node::Window(calls) => return Box::pin(window::open(rel, calls, run)),
-        Node::SetOperation(set) => return Box::pin(set_operation::open(rel, set, run)),
-        Node::System(table, first) => {
-            return Box::pin(async move { super::system_scan::open(rel, table, *first, &mut Vec::new(), run).await });
-        }
-        Node::Lock(tables, wanted) => return Box::pin(std::future::ready(lock::open(rel, tables, wanted, run))),
-        Node::Unit => source::unit(),
-        Node::Values(ids, rows) => source::values(ids, rows),
-        Node::Cte(cte, ids) => source::cte(cte, ids, run),
-        Node::Step(rows, _, ids) => source::step(run.running.step_rows(*rows), ids),
-        Node::WorkTable(round, ids) => buffer::replay(run.work_tables[round].clone(), ids),
-        Node::Filter(conditions) => pipeline::filter(rel, conditions),
-        Node::Barrier => Box::new(Cursor::below(rel)),
-        Node::Map(columns) => pipeline::map(rel, columns),
-        Node::Unique(keys) => pipeline::unique(rel, keys),
-        Node::Join(kind, _) => join::nested_loop(rel, *kind),
-    };
-    Box::pin(std::future::ready(Ok(opened)))
 }

@@ -1,7 +1,8 @@
 //! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
 
-use sql_bind::tree::{JoinKind, LockPhase, Node, Rel, StepSource, Traits};
+use sql_bind::tree::{JoinKind, LockPhase, StepSource, Traits};
 use sql_plan::QueryPlan;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 /// The rows that the caller of a query will take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,28 +30,30 @@ pub fn has_effects(plan: &QueryPlan) -> bool {
 /// Whether a query may have more effects after it has given its first row.
 pub fn has_effects_after_first_row(plan: &QueryPlan) -> bool {
     let mut per_row = plan.outputs.iter().fold(Traits::default(), |traits, output| traits | output.traits);
-    let mut rel = &plan.rel;
+    let mut rel = &plan.root;
     while passes_rows(rel) {
         rel.node.for_each_expr(|expr| per_row = per_row | expr.traits);
         rel = &rel.inputs[0];
     }
     match &rel.node {
-        Node::Unit => false,
-        Node::Scan(scan) if scan.access.is_point(&scan.table) => false,
-        Node::Functions(..) | Node::Sort(..) | Node::Aggregate(_) => per_row.has_side_effects(),
+        PhysicalNode::Unit => false,
+        PhysicalNode::Scan(scan) if scan.access.is_point(&scan.table) => false,
+        PhysicalNode::Functions { .. } | PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_) => {
+            per_row.has_side_effects()
+        }
         _ => has_effects(plan),
     }
 }
 
 /// Whether a query that runs to its end reads all rows of the WITH query at this position among its statement's steps.
 pub(crate) fn drains_step(plan: &QueryPlan, step: usize) -> bool {
-    let mut drained = vec![&plan.rel];
+    let mut drained = vec![&plan.root];
     while let Some(rel) = drained.pop() {
         match &rel.node {
-            Node::Step(source, ..) if *source == StepSource::Query(step) => return true,
-            Node::Limit(..) => {}
-            Node::Filter(conditions) if conditions.iter().any(|condition| !condition.uses(|_| true)) => {}
-            Node::Join(kind, _) if *kind != JoinKind::Full => drained.push(&rel.inputs[0]),
+            PhysicalNode::Step { source, .. } if *source == StepSource::Query(step) => return true,
+            PhysicalNode::Limit { .. } => {}
+            PhysicalNode::Filter { conditions } if conditions.iter().any(|condition| !condition.uses(|_| true)) => {}
+            PhysicalNode::Join { kind, .. } if *kind != JoinKind::Full => drained.push(&rel.inputs[0]),
             _ => drained.extend(&rel.inputs),
         }
     }
@@ -60,21 +63,22 @@ pub(crate) fn drains_step(plan: &QueryPlan, step: usize) -> bool {
 /// Whether some operator of a query may be left before its end.
 pub(super) fn may_stop_early(plan: &QueryPlan, demand: Demand) -> bool {
     let mut found = demand != Demand::All || plan.traits.has(Traits::SUBQUERY);
-    plan.rel.walk_with_subplans(&mut |rel| found |= matches!(rel.node, Node::Limit(..)));
+    plan.root.walk_with_subplans(&plan.subplans, &mut |rel| found |= matches!(rel.node, PhysicalNode::Limit { .. }));
     found
 }
 
 /// Whether an operator's rows go straight to the result, so that the demand applies to it too.
-pub(super) fn feeds_result(operator: &Rel, plan: &QueryPlan) -> bool {
-    let mut pipeline = std::iter::successors(Some(&plan.rel), |rel| rel.inputs.first().filter(|_| passes_rows(rel)));
-    pipeline.any(|rel| std::ptr::eq(rel, operator))
+pub(super) fn feeds_result(operator: &PhysicalPlan, plan: &QueryPlan) -> bool {
+    let mut pipeline = std::iter::successors(Some(&plan.root), |rel| rel.inputs.first().filter(|_| passes_rows(rel)));
+    pipeline.any(|rel| rel.id == operator.id)
 }
 
-fn passes_rows(rel: &Rel) -> bool {
-    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..)) || is_recheck(rel)
+fn passes_rows(rel: &PhysicalPlan) -> bool {
+    matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } | PhysicalNode::Limit { .. })
+        || is_recheck(rel)
 }
 
 /// Whether an operator only skips the changed rows among those that another has locked.
-pub(super) fn is_recheck(rel: &Rel) -> bool {
-    matches!(&rel.node, Node::Lock(tables, _) if tables[0].phase == LockPhase::Recheck)
+pub(super) fn is_recheck(rel: &PhysicalPlan) -> bool {
+    matches!(&rel.node, PhysicalNode::Lock { tables, .. } if tables[0].phase == LockPhase::Recheck)
 }

@@ -12,15 +12,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use sql_bind::tree::{ColumnId, Expr, Node, Op, Rel, SetKind};
+use sql_bind::tree::{ColumnId, Expr, Op, SetKind};
 use sql_context::interrupt;
 use sql_error::stack::{contained_async, level};
-use sql_plan::{QueryPlan, estimate};
+use sql_plan::QueryPlan;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::cursor::Cursor;
 use super::handoff::Handoff;
 use super::physical::Start;
-use super::{Demand, Execution, Result, identity, query};
+use super::{Demand, Execution, Result, query};
 use crate::Running;
 use crate::report::{Actual, Constants, Guess, PlanNode, Property};
 
@@ -110,7 +111,7 @@ pub async fn analyze(plan: &Arc<QueryPlan>, running: &Running) -> Result<Vec<Pla
 impl Execution<'_> {
     async fn analyze(&mut self) -> Result<Vec<PlanNode>> {
         self.statistics = Some(BTreeMap::new());
-        let (plan, mut cursor) = (self.plan, Cursor::new(&self.plan.rel));
+        let (plan, mut cursor) = (self.plan, Cursor::new(&self.plan.root));
         while cursor.next(self).await? {
             self.eval_all(&plan.outputs).await?;
         }
@@ -120,8 +121,8 @@ impl Execution<'_> {
     fn nodes(&self, constants: Constants) -> Vec<PlanNode> {
         let mut printer =
             Printer { run: self, constants, nodes: Vec::new(), printed: BTreeSet::new(), names: BTreeMap::new() };
-        printer.name_columns(&self.plan.rel);
-        printer.operator(&self.plan.rel, 0, false);
+        printer.name_columns(&self.plan.root);
+        printer.operator(&self.plan.root, 0, false);
         printer.nodes[0].output = self.plan.outputs.iter().map(|output| printer.list([output], "")).collect();
         self.plan.outputs.iter().for_each(|output| printer.subplans(output, 1));
         printer.nodes
@@ -140,11 +141,11 @@ struct Printer<'a, 'p> {
 
 impl Printer<'_, '_> {
     /// Adds an operator and its inputs, and returns its place. Filters and computed columns are told as part of the operator below them.
-    fn operator(&mut self, top: &Rel, depth: usize, is_within_batches: bool) -> usize {
+    fn operator(&mut self, top: &PhysicalPlan, depth: usize, is_within_batches: bool) -> usize {
         let (mut rel, mut exprs, mut conditions) = (top, Vec::new(), Vec::new());
         let mut counted = self.statistics(top);
         let mut batches_subplans = false;
-        while matches!(rel.node, Node::Filter(_) | Node::Map(_)) {
+        while matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. }) {
             batches_subplans |= rel.lookahead_rows > 0;
             rel.node.for_each_expr(|expr| exprs.push(expr));
             conditions.splice(..0, rel.unfiltered().0);
@@ -169,10 +170,10 @@ impl Printer<'_, '_> {
                 loops,
             }),
             // DataFusion's operators and the probes that they stand in for are not counted one by one.
-            None if is_within_batches || matches!(rel.node, Node::Probe(_)) => None,
+            None if is_within_batches || matches!(rel.node, PhysicalNode::Probe(_)) => None,
             None => self.run.statistics.as_ref().map(|_| Actual::default()),
         };
-        if matches!(rel.node, Node::Scan(_)) && node.actual.as_ref().is_some_and(|actual| actual.loops > 0) {
+        if matches!(rel.node, PhysicalNode::Scan(_)) && node.actual.as_ref().is_some_and(|actual| actual.loops > 0) {
             let read = self.statistics(rel).unwrap_or_default();
             node.details.push(("Rows Read", Property::Number(read.rows_read.to_string())));
             if read.rows_cached > 0 {
@@ -187,32 +188,32 @@ impl Printer<'_, '_> {
         self.nodes.push(node);
         let inputs = self.inputs(rel, depth + 1, is_vectorized, is_within_batches);
         self.nodes[at].guess = self.guess(top, rel, &inputs);
-        if let Node::Cte(cte, _) = &rel.node {
-            self.subplan(cte.id, format!("CTE {}", cte.name), "InitPlan", &cte.rel, depth + 1);
+        if let PhysicalNode::Cte { cte, .. } = &rel.node {
+            self.subplan(cte.id, format!("CTE {}", cte.name), "InitPlan", &cte.root, depth + 1);
         }
         exprs.into_iter().for_each(|expr| self.subplans(expr, depth + 1));
         at
     }
 
-    fn statistics(&self, rel: &Rel) -> Option<Statistics> {
-        self.run.statistics.as_ref()?.get(&identity(rel)).copied()
+    fn statistics(&self, rel: &PhysicalPlan) -> Option<Statistics> {
+        self.run.statistics.as_ref()?.get(&rel.id).copied()
     }
 
     /// Adds the inputs of an operator, and returns what is guessed of each.
-    fn inputs(&mut self, rel: &Rel, depth: usize, is_vectorized: bool, is_within_batches: bool) -> Vec<Guess> {
+    fn inputs(&mut self, rel: &PhysicalPlan, depth: usize, is_vectorized: bool, is_within_batches: bool) -> Vec<Guess> {
         let mut guesses = Vec::new();
         for (place, input) in rel.inputs.iter().enumerate() {
             // Without an index both inputs of a probe read the same.
             if place > 0
-                && matches!(&rel.node, Node::Probe(probe) if !probe.is_indexed)
+                && matches!(&rel.node, PhysicalNode::Probe(probe) if !probe.is_indexed)
                 && self.statistics(input).is_none()
             {
                 continue;
             }
-            let is_hashed = is_within_batches && place == 0 && matches!(rel.node, Node::Probe(_));
+            let is_hashed = is_within_batches && place == 0 && matches!(rel.node, PhysicalNode::Probe(_));
             let at = level(|| self.operator(input, depth, is_vectorized || is_hashed));
             self.nodes[at].relationship = match (&rel.node, place) {
-                (Node::SetOperation(set), _) if set.kind == SetKind::Union => "Member",
+                (PhysicalNode::SetOperation(set), _) if set.kind == SetKind::Union => "Member",
                 (_, 0) => "Outer",
                 _ => "Inner",
             };
@@ -221,25 +222,32 @@ impl Printer<'_, '_> {
         guesses
     }
 
-    fn guess(&self, top: &Rel, rel: &Rel, inputs: &[Guess]) -> Guess {
+    fn guess(&self, top: &PhysicalPlan, rel: &PhysicalPlan, inputs: &[Guess]) -> Guess {
         let below = match (&rel.node, inputs) {
             // What the right side does before its first row, it does once.
-            (Node::Join(..), [left, right]) => left.total + right.startup + left.rows * (right.total - right.startup),
-            (Node::Probe(probe), [_, lookup]) if probe.is_indexed => lookup.total,
-            (Node::Limit(..), [input]) => input.startup + (input.total - input.startup) * estimate(rel) / input.rows,
+            (PhysicalNode::Join { .. }, [left, right]) => {
+                left.total + right.startup + left.rows * (right.total - right.startup)
+            }
+            (PhysicalNode::Probe(probe), [_, lookup]) if probe.is_indexed => lookup.total,
+            (PhysicalNode::Limit { .. }, [input]) => {
+                input.startup + (input.total - input.startup) * rel.rows / input.rows
+            }
             _ => inputs.iter().fold(0.0, |sum, input| sum + input.total),
         };
         let startup = match &rel.node {
-            Node::Probe(probe) if probe.is_indexed => 0.0,
-            Node::Sort(..) | Node::Aggregate(_) | Node::Probe(_) | Node::Lock(..) => below,
+            PhysicalNode::Probe(probe) if probe.is_indexed => 0.0,
+            PhysicalNode::Sort { .. }
+            | PhysicalNode::Aggregate(_)
+            | PhysicalNode::Probe(_)
+            | PhysicalNode::Lock { .. } => below,
             _ => inputs.iter().fold(0.0, |sum, input| sum + input.startup),
         };
         let width =
             |id: &ColumnId| usize::try_from(self.run.plan.columns[*id].ty.base.typlen()).unwrap_or(VARYING_WIDTH);
         Guess {
             startup,
-            total: below + ROW_COST * estimate(rel),
-            rows: estimate(top),
+            total: below + ROW_COST * rel.rows,
+            rows: top.rows,
             width: top.columns.iter().map(width).sum(),
         }
     }
@@ -247,12 +255,18 @@ impl Printer<'_, '_> {
     fn subplans(&mut self, expr: &Expr, depth: usize) {
         expr.walk(&mut |part| {
             if let Op::Subquery(subquery) = &part.op {
-                self.subplan(subquery.id, format!("SubPlan {}", subquery.id), "SubPlan", &subquery.rel, depth);
+                self.subplan(
+                    subquery.id,
+                    format!("SubPlan {}", subquery.id),
+                    "SubPlan",
+                    self.run.plan.subplan(subquery),
+                    depth,
+                );
             }
         });
     }
 
-    fn subplan(&mut self, id: usize, name: String, relationship: &'static str, rel: &Rel, depth: usize) {
+    fn subplan(&mut self, id: usize, name: String, relationship: &'static str, rel: &PhysicalPlan, depth: usize) {
         if self.printed.insert(id) {
             self.name_columns(rel);
             let at = level(|| self.operator(rel, depth, false));

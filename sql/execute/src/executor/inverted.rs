@@ -3,10 +3,10 @@
 mod intersection;
 mod posting_list;
 
-use sql_bind::tree::{Bound, Path};
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::SessionView;
 use sql_functions::similarity_threshold;
+use sql_plan::physical::{Bound, Path};
 use sql_storage::{TermKind, TermRange};
 use sql_types::Datum;
 

@@ -14,13 +14,15 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Probe, Rel};
+use sql_bind::tree::{ColumnId, Expr, JoinKind};
+use sql_plan::QueryPlan;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Subplans};
 use sql_types::Datum;
 
 use super::buffer::{KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::{Cursor, Opened, Operator};
 use super::lookup::ReadAhead;
-use super::{Execution, Result, identity, is_row_error, system_scan};
+use super::{Execution, Result, is_row_error, system_scan};
 use crate::Running;
 use crate::mutation::{self, Mutant};
 
@@ -43,12 +45,12 @@ const OPTIONAL_BYTES_MAX: usize = 32 << 20;
 /// What a row takes in a hash table besides its values, about.
 const ENTRY_BYTES: usize = 80;
 
-pub(super) fn nested_loop(rel: &Rel, kind: JoinKind) -> Opened<'_> {
+pub(super) fn nested_loop(rel: &PhysicalPlan, kind: JoinKind) -> Opened<'_> {
     Box::new(NestedLoop { rel, kind, left: ReadAhead::below(rel), right: None, is_right_empty: false })
 }
 
 struct NestedLoop<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     kind: JoinKind,
     left: ReadAhead<'p>,
     right: Option<Cursor<'p>>,
@@ -105,7 +107,7 @@ impl HashTable {
     async fn fill<'p>(
         &mut self,
         input: &mut Cursor<'p>,
-        rel: &'p Rel,
+        rel: &'p PhysicalPlan,
         keys: &'p [Expr],
         steps: usize,
         run: &mut Execution<'p>,
@@ -162,9 +164,10 @@ pub(super) struct ProbeState<'p> {
 }
 
 impl<'p> ProbeState<'p> {
-    fn new(rel: &'p Rel, outer: Vec<u8>, running: &Running) -> Self {
+    fn new(rel: &'p PhysicalPlan, outer: Vec<u8>, plan: &QueryPlan, running: &Running) -> Self {
         let building = Some(Box::new((HashTable::default(), Cursor::below(rel))));
-        let follows_settings = running.routines.is_some() && rel.inputs.len() == 2 && reads_settings(rel);
+        let follows_settings =
+            running.routines.is_some() && rel.inputs.len() == 2 && reads_settings(rel, &plan.subplans);
         ProbeState {
             outer,
             follows_settings,
@@ -179,7 +182,7 @@ impl<'p> ProbeState<'p> {
     }
 
     /// Counts a lookup. Returns how many steps to spend on the hash table now.
-    fn count_lookup(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
+    fn count_lookup(&mut self, rel: &PhysicalPlan, probe: &Probe, run: &Execution<'_>) -> usize {
         self.asked += 1;
         let steps = self.earned_steps(rel, probe, run);
         // Without an index, the hash table is the plain path.
@@ -193,18 +196,23 @@ impl<'p> ProbeState<'p> {
     }
 
     /// The work on a hash table that the lookups so far justify.
-    fn earned_steps(&mut self, rel: &Rel, probe: &Probe, run: &Execution<'_>) -> usize {
+    fn earned_steps(&mut self, rel: &PhysicalPlan, probe: &Probe, run: &Execution<'_>) -> usize {
         if !probe.is_indexed {
             // The first time may be the only one. Groups and system tables are computed whole either way.
             let is_first = rel.inputs.len() == 2 && self.asked == 1;
-            let is_whole = || has_groups(&rel.inputs[1]) || matches!(source_of(&rel.inputs[0]).node, Node::System(..));
+            let is_whole =
+                || has_groups(&rel.inputs[1]) || matches!(source_of(&rel.inputs[0]).node, PhysicalNode::System { .. });
             return if is_first && !is_whole() { 0 } else { usize::MAX };
         }
 
         let source = source_of(&rel.inputs[0]);
-        let Node::Scan(scan) = &source.node else {
+        let PhysicalNode::Scan(scan) = &source.node else {
             // A system table builds all its rows at once.
-            let cached = if let Node::System(table, _) = source.node { system_scan::cached(table, run) } else { None };
+            let cached = if let PhysicalNode::System { table, .. } = source.node {
+                system_scan::cached(table, run)
+            } else {
+                None
+            };
             let lookups = cached.map_or(LOOKUPS_ALONE, |cached| cached.rows.len() / ROWS_A_CACHED_LOOKUP);
             let is_by_oid = probe.keys.iter().all(|key| key.ty.base.is_oid());
             return if self.asked <= if is_by_oid { lookups } else { LOOKUPS_ALONE } { 0 } else { usize::MAX };
@@ -212,8 +220,7 @@ impl<'p> ProbeState<'p> {
 
         // A lookup of a group may read any number of rows. All groups are computed once the query has done as much work.
         if has_groups(&rel.inputs[1]) {
-            let expected =
-                *self.expected_steps.get_or_insert_with(|| STEPS_A_ROW * sql_plan::estimate(source) as usize);
+            let expected = *self.expected_steps.get_or_insert_with(|| STEPS_A_ROW * source.rows as usize);
             self.allowed += STEPS_A_ROW * if self.prefetched > 0 { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
             self.prefetched = self.prefetched.saturating_sub(1);
             return if run.steps + self.allowed > expected { usize::MAX } else { 0 };
@@ -223,7 +230,7 @@ impl<'p> ProbeState<'p> {
             self.prefetched -= 1;
             self.allowed += STEPS_A_ROW * ROWS_A_BATCHED_LOOKUP;
             // A partial table saves no batched lookups, so it is started only once it is likely to be finished.
-            let expected = || scan.statistics.as_ref().map_or(0, |_| STEPS_A_ROW * sql_plan::estimate(source) as usize);
+            let expected = || scan.statistics.as_ref().map_or(0, |_| STEPS_A_ROW * source.rows as usize);
             if self.asked < BATCHED_LOOKUPS_ALONE || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
                 return 0;
             }
@@ -235,7 +242,13 @@ impl<'p> ProbeState<'p> {
         self.allowed.saturating_sub(self.steps)
     }
 
-    async fn build(&mut self, rel: &'p Rel, probe: &'p Probe, steps: usize, run: &mut Execution<'p>) -> Result<()> {
+    async fn build(
+        &mut self,
+        rel: &'p PhysicalPlan,
+        probe: &'p Probe,
+        steps: usize,
+        run: &mut Execution<'p>,
+    ) -> Result<()> {
         /// The size of an optional table is checked after this much work.
         const CHECK_STEPS: usize = 4096;
 
@@ -254,7 +267,7 @@ impl<'p> ProbeState<'p> {
         Ok(())
     }
 
-    async fn open(&mut self, rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+    async fn open(&mut self, rel: &'p PhysicalPlan, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
         if let Some((partial, _)) = self.building.as_deref_mut() {
             if self.prefetched == 0
                 && partial.rows.len() > 0
@@ -265,7 +278,7 @@ impl<'p> ProbeState<'p> {
                 return Ok(super::source::unit());
             }
             // An input that has been read ahead is in memory already.
-            let is_buffered = run.started.contains_key(&identity(&rel.inputs[0]));
+            let is_buffered = run.started.contains_key(&rel.inputs[0].id);
             if let steps @ 1.. = if is_buffered { usize::MAX } else { self.count_lookup(rel, probe, run) } {
                 Box::pin(self.build(rel, probe, steps, run)).await?;
             }
@@ -279,80 +292,84 @@ impl<'p> ProbeState<'p> {
 }
 
 /// Whether the rows or keys of a probe's hash table depend on settings.
-fn reads_settings(rel: &Rel) -> bool {
-    let keys = if let Node::Probe(probe) = &rel.node { probe.keys.clone() } else { Vec::new() };
-    rel.inputs[0].reads_settings() || Rel::default().filter(keys).reads_settings()
+fn reads_settings(rel: &PhysicalPlan, subplans: &Subplans) -> bool {
+    let keys = if let PhysicalNode::Probe(probe) = &rel.node { probe.keys.clone() } else { Vec::new() };
+    rel.inputs[0].reads_settings(subplans) || PhysicalPlan::default().filter(keys).reads_settings(subplans)
 }
 
 /// The leaf that an input of an indexed probe starts from.
-fn source_of(mut rel: &Rel) -> &Rel {
+fn source_of(mut rel: &PhysicalPlan) -> &PhysicalPlan {
     while let Some(input) = rel.inputs.first() {
         rel = input;
     }
     rel
 }
 
-fn has_groups(lookup: &Rel) -> bool {
+fn has_groups(lookup: &PhysicalPlan) -> bool {
     let mut found = false;
-    lookup.walk(&mut |rel| found |= matches!(rel.node, Node::Aggregate(_) | Node::Window(_) | Node::Unique(_)));
+    lookup.walk(&mut |rel| {
+        found |= matches!(rel.node, PhysicalNode::Aggregate(_) | PhysicalNode::Window(_) | PhysicalNode::Unique { .. })
+    });
     found
 }
 
 /// Whether no two rows of a probe's hash table have the same key.
-fn has_unique_keys(probe: &Rel) -> bool {
-    let Some(Node::Scan(scan)) = probe.inputs.get(1).map(|lookup| &lookup.unfiltered().1.node) else { return false };
+fn has_unique_keys(probe: &PhysicalPlan) -> bool {
+    let Some(PhysicalNode::Scan(scan)) = probe.inputs.get(1).map(|lookup| &lookup.unfiltered().1.node) else {
+        return false;
+    };
     scan.access.is_point(&scan.table) && scan.access.paths[0].index_in(&scan.table).predicate.is_none()
 }
 
 impl<'p> Execution<'p> {
     /// Whether a probe has its hash table.
-    pub(super) fn is_hashed(&self, probe: &Rel) -> bool {
-        self.probes.get(&identity(probe)).is_some_and(|state| state.built.is_some())
+    pub(super) fn is_hashed(&self, probe: &PhysicalPlan) -> bool {
+        self.probes.get(&probe.id).is_some_and(|state| state.built.is_some())
     }
 
     /// Whether an operator is known to give no rows, whatever the values of its outer columns.
-    pub(super) fn is_always_empty(&self, mut rel: &Rel) -> bool {
-        while let Node::Filter(_) | Node::Map(_) = rel.node {
+    pub(super) fn is_always_empty(&self, mut rel: &PhysicalPlan) -> bool {
+        while let PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } = rel.node {
             rel = &rel.inputs[0];
         }
         match &rel.node {
-            Node::Probe(probe) if probe.outer.is_empty() => {
-                let state = self.probes.get(&identity(rel)).filter(|state| !state.follows_settings);
+            PhysicalNode::Probe(probe) if probe.outer.is_empty() => {
+                let state = self.probes.get(&rel.id).filter(|state| !state.follows_settings);
                 let table = state.and_then(|state| state.built.as_ref());
                 table.is_some_and(|table| table.rows.len() == 0)
             }
-            Node::System(table, _) => sql_pg_catalog::constant_rows(table).is_some_and(<[_]>::is_empty),
+            PhysicalNode::System { table, .. } => sql_pg_catalog::constant_rows(table).is_some_and(<[_]>::is_empty),
             _ => false,
         }
     }
 
     /// The rows with this key, if the probe has its hash table.
-    pub(super) fn hashed_matches(&self, probe: &'p Rel, key: &[Datum]) -> Option<Matches<'p>> {
-        let table = self.probes.get(&identity(probe))?.built.clone()?;
+    pub(super) fn hashed_matches(&self, probe: &'p PhysicalPlan, key: &[Datum]) -> Option<Matches<'p>> {
+        let table = self.probes.get(&probe.id)?.built.clone()?;
         let at = table.chains.get(&key_of(key).ok()?).ok()?.map(|[first, _]| first);
         Some(Matches { table, at, ids: &probe.columns })
     }
 
     /// Records that the next lookups of a probe are prefetched, and therefore cheap.
-    pub(super) fn expect_batch(&mut self, rel: &'p Rel, probe: &Probe, lookups: usize) {
+    pub(super) fn expect_batch(&mut self, rel: &'p PhysicalPlan, probe: &Probe, lookups: usize) {
         let outer = packed(self.values(&probe.outer));
-        let state = self.probes.entry(identity(rel)).or_insert_with(|| ProbeState::new(rel, outer, self.running));
+        let state = self.probes.entry(rel.id).or_insert_with(|| ProbeState::new(rel, outer, self.plan, self.running));
         state.prefetched = state.prefetched.max(lookups);
     }
 }
 
-pub(super) async fn probe<'p>(rel: &'p Rel, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn probe<'p>(rel: &'p PhysicalPlan, probe: &'p Probe, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     run.follow_settings();
     let outer = packed(run.values(&probe.outer));
-    let kept = run.probes.remove(&identity(rel)).filter(|state| state.outer == outer);
-    let mut state = kept.unwrap_or_else(|| ProbeState::new(rel, outer, run.running));
+    let kept = run.probes.remove(&rel.id).filter(|state| state.outer == outer);
+    let mut state = kept.unwrap_or_else(|| ProbeState::new(rel, outer, run.plan, run.running));
 
     let has_lookup = rel.inputs.len() == 2 && !mutation::is(Mutant::SubqueryCache);
     let opened: Opened<'p> = match state.open(rel, probe, run).await {
         Err(error) if has_lookup && is_row_error(&error) => Box::new(Cursor::new(&rel.inputs[1])),
         opened => opened?,
     };
-    run.probes.insert(identity(rel), state);
+    run.probes.insert(rel.id, state);
     Ok(opened)
 }
 
@@ -382,9 +399,11 @@ impl<'p> Operator<'p> for Matches<'p> {
     }
 }
 
-pub(super) async fn full<'p>(rel: &'p Rel, on: &'p [Expr], run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn full<'p>(rel: &'p PhysicalPlan, on: &'p [Expr], run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let (right, mut table) = (&rel.inputs[1], HashTable::default());
-    let Node::Probe(probe) = &right.node else { unreachable!("the planner hashes the right side of a full join") };
+    let PhysicalNode::Probe(probe) = &right.node else {
+        unreachable!("the planner hashes the right side of a full join")
+    };
     table.fill(&mut Cursor::below(right), right, &probe.keys, usize::MAX, run).await?;
     let (is_matched, rest) = (vec![false; table.rows.len()], 0..table.rows.len());
     Ok(Box::new(FullJoin {

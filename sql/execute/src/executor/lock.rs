@@ -13,9 +13,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Scan, Traits};
+use sql_bind::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, RowLock, Traits};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
+use sql_plan::physical::{PhysicalNode, PhysicalPlan, Scan};
 use sql_types::Datum;
 use txn::{Isolation, LockStrength, Timestamp, WaitPolicy};
 
@@ -32,7 +33,7 @@ use requalify::Requalifier;
 const BATCH_ROWS: usize = 256;
 
 pub(super) fn open<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     tables: &'p [LockedTable],
     wanted: &'p [Expr],
     run: &mut Execution<'p>,
@@ -43,7 +44,7 @@ pub(super) fn open<'p>(
         && isolation == Isolation::ReadCommitted;
     for locked in tables.iter().filter(|locked| requalifies || relies_on_locks(locked, isolation)) {
         rel.walk(&mut |below| {
-            if let Node::Scan(scan) = &below.node
+            if let PhysicalNode::Scan(scan) = &below.node
                 && is_scan_of(scan, locked)
             {
                 run.skipping.insert(scan.first);

@@ -13,8 +13,9 @@ mod on_demand;
 use std::sync::Arc;
 
 use futures::stream;
-use sql_bind::tree::{ColumnId, Expr, JoinKind, LockPhase, LockedTable, Node, Rel, StepSource, Traits};
+use sql_bind::tree::{ColumnId, Expr, JoinKind, LockPhase, LockedTable, StepSource, Traits};
 use sql_plan::QueryPlan;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::demand::{Demand, has_effects, is_recheck};
 use super::lock::row_keys;
@@ -34,7 +35,7 @@ pub fn reads_after_locking(plan: &QueryPlan) -> bool {
 /// Those of the query; 53200.
 pub async fn execute_locking(plan: &QueryPlan, running: &Running) -> Result<RowStream> {
     let Some(Split { locked, rest, counts }) = split(plan) else {
-        return lock_all(plan, plan.rel.clone(), plan.outputs.clone(), Demand::Incremental, running).await;
+        return lock_all(plan, plan.root.clone(), plan.outputs.clone(), Demand::Incremental, running).await;
     };
 
     let mut demand = Demand::Incremental;
@@ -53,41 +54,47 @@ pub async fn execute_locking(plan: &QueryPlan, running: &Running) -> Result<RowS
 
 /// A query in two parts.
 struct Split {
-    locked: Rel,
+    locked: PhysicalPlan,
     /// The operators above, which read the locked rows as a step.
-    rest: Rel,
+    rest: PhysicalPlan,
     /// The count and offset of a limit in `rest` that also bounds the locks.
     counts: Vec<Expr>,
 }
 
 /// Splits off the top operators and the select list, if they have side effects and lock nothing.
 fn split(plan: &QueryPlan) -> Option<Split> {
-    let mut rest = has_effects(plan).then(|| plan.rel.clone())?;
+    let mut rest = has_effects(plan).then(|| plan.root.clone())?;
     let mut counts = Vec::new();
 
     let mut rel = &mut rest;
     loop {
         match &rel.node {
-            Node::Limit(own, ties) if ties.is_empty() && own.iter().all(is_plain) && is_recheck(&rel.inputs[0]) => {
+            PhysicalNode::Limit { counts: own, ties }
+                if ties.is_empty() && own.iter().all(is_plain) && is_recheck(&rel.inputs[0]) =>
+            {
                 counts.clone_from(own);
             }
-            Node::Map(_) | Node::Filter(_) => {}
+            PhysicalNode::Map { .. } | PhysicalNode::Filter { .. } => {}
             _ if is_recheck(rel) => {}
             _ => break,
         }
         rel.lookahead_rows = 0;
         rel = &mut rel.inputs[0];
     }
-    let step = Rel::leaf(Node::Step(StepSource::Query(0), String::new(), rel.columns.clone()));
-    let step = Rel { columns: rel.columns.clone(), ..step };
+    let step = PhysicalPlan::leaf(PhysicalNode::Step {
+        source: StepSource::Query(0),
+        name: String::new(),
+        columns: rel.columns.clone(),
+    });
+    let step = PhysicalPlan { id: rel.id, rows: rel.rows, columns: rel.columns.clone(), ..step };
     let locked = std::mem::replace(rel, step);
 
     let with_outputs = rest.clone().filter(plan.outputs.clone());
     let mut must_run_now = false;
-    with_outputs.walk_with_subplans(&mut |rel| match &rel.node {
-        Node::Lock(..) => must_run_now |= !is_recheck(rel),
+    with_outputs.walk_with_subplans(&plan.subplans, &mut |rel| match &rel.node {
+        PhysicalNode::Lock { .. } => must_run_now |= !is_recheck(rel),
         // Both parts might read it, and it must run once.
-        Node::Cte(cte, _) => must_run_now |= cte.traits.has(Traits::VOLATILE),
+        PhysicalNode::Cte { cte, .. } => must_run_now |= cte.traits.has(Traits::VOLATILE),
         _ => {}
     });
     (with_outputs.traits().has_side_effects() && !must_run_now).then_some(Split { locked, rest, counts })
@@ -101,7 +108,7 @@ fn is_plain(count: &Expr) -> bool {
 /// Runs a part of a plan to its end. The stream skips the rows that have changed by the time they are requested.
 async fn lock_all(
     plan: &QueryPlan,
-    mut rel: Rel,
+    mut rel: PhysicalPlan,
     mut outputs: Vec<Expr>,
     demand: Demand,
     running: &Running,
@@ -140,40 +147,40 @@ async fn lock_all(
 }
 
 /// Whether an operator passes on the rows of its first input as they are requested.
-fn streams(rel: &Rel) -> bool {
+fn streams(rel: &PhysicalPlan) -> bool {
     match rel.node {
-        Node::Join(kind, _) => kind != JoinKind::Full,
-        _ => matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Limit(..)),
+        PhysicalNode::Join { kind, .. } => kind != JoinKind::Full,
+        _ => matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } | PhysicalNode::Limit { .. }),
     }
 }
 
 /// Replaces the WITH queries whose rows stream to the top, and that have no other reader, with their plans.
-fn inline_streamed_ctes(top: &mut Rel, outputs: &[Expr], plan: &QueryPlan) {
+fn inline_streamed_ctes(top: &mut PhysicalPlan, outputs: &[Expr], plan: &QueryPlan) {
     let mut reads = Vec::new();
-    top.clone().filter(outputs.to_vec()).walk_with_subplans(&mut |rel| {
-        if let Node::Cte(cte, _) = &rel.node {
+    top.clone().filter(outputs.to_vec()).walk_with_subplans(&plan.subplans, &mut |rel| {
+        if let PhysicalNode::Cte { cte, .. } = &rel.node {
             reads.push(cte.id);
         }
     });
 
     let mut next = Some(top);
     while let Some(rel) = next {
-        if let Node::Cte(cte, ids) = &rel.node
+        if let PhysicalNode::Cte { cte, columns: ids } = &rel.node
             && reads.iter().filter(|id| **id == cte.id).count() == 1
         {
             let renamed = ids.iter().copied().zip(references(plan, &cte.columns)).collect();
-            rel.inputs = vec![cte.rel.clone()];
-            rel.node = Node::Map(renamed);
+            rel.inputs = vec![cte.root.clone()];
+            rel.node = PhysicalNode::Map { values: renamed };
         }
         next = if streams(rel) { rel.inputs.first_mut() } else { None };
     }
 }
 
 /// Finds the lock whose rows stream to the top of a plan, and passes its key columns up. Returns its tables and those columns.
-fn expose_keys(top: &mut Rel) -> (Vec<LockedTable>, Vec<ColumnId>) {
+fn expose_keys(top: &mut PhysicalPlan) -> (Vec<LockedTable>, Vec<ColumnId>) {
     let source = std::iter::successors(Some(&*top), |rel| rel.inputs.first().filter(|_| streams(rel))).last();
     let tables = match source.map(|rel| &rel.node) {
-        Some(Node::Lock(tables, _)) if tables[0].phase != LockPhase::Acquire => tables.clone(),
+        Some(PhysicalNode::Lock { tables, .. }) if tables[0].phase != LockPhase::Acquire => tables.clone(),
         _ => Vec::new(),
     };
     let keys = Vec::from_iter(tables.iter().flat_map(|table| &table.key).copied());
@@ -191,7 +198,7 @@ fn references(plan: &QueryPlan, ids: &[ColumnId]) -> Vec<Expr> {
     ids.iter().map(|id| Expr::column(*id, plan.columns[*id].ty.clone())).collect()
 }
 
-fn part_of(plan: &QueryPlan, rel: Rel, outputs: Vec<Expr>) -> Arc<QueryPlan> {
+fn part_of(plan: &QueryPlan, rel: PhysicalPlan, outputs: Vec<Expr>) -> Arc<QueryPlan> {
     let traits = outputs.iter().fold(rel.traits(), |traits, output| traits | output.traits);
-    Arc::new(QueryPlan { rel, outputs, columns: plan.columns.clone(), traits })
+    Arc::new(plan.part(rel, outputs, traits))
 }

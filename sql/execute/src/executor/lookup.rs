@@ -16,9 +16,10 @@ pub(super) use cache::LookupCache;
 
 use std::collections::VecDeque;
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Rel};
+use sql_bind::tree::{ColumnId, Columns, Expr};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::SqlError;
+use sql_plan::physical::PhysicalPlan;
 use sql_types::Datum;
 
 use super::cursor::Cursor;
@@ -33,9 +34,9 @@ const BATCH_BYTES: usize = 2 * PIECE_BYTES;
 /// The largest factor between the sizes of consecutive batches.
 const GROWTH: usize = 4;
 
-/// The first input of a join, filter or projection. It reads ahead only if the planner has set [`Rel::lookahead_rows`].
+/// The first input of a join, filter or projection. It reads ahead only if the planner has set [`PhysicalPlan::lookahead_rows`].
 pub(super) struct ReadAhead<'p> {
-    consumer: &'p Rel,
+    consumer: &'p PhysicalPlan,
     pub cursor: Cursor<'p>,
     /// The size of the next batch.
     batch_rows: usize,
@@ -46,7 +47,7 @@ pub(super) struct ReadAhead<'p> {
 }
 
 impl<'p> ReadAhead<'p> {
-    pub fn below(consumer: &'p Rel) -> Self {
+    pub fn below(consumer: &'p PhysicalPlan) -> Self {
         let cursor = Cursor::below(consumer);
         ReadAhead {
             consumer,
@@ -105,7 +106,7 @@ impl<'p> ReadAhead<'p> {
     async fn prefetch(&mut self, run: &mut Execution<'p>) -> Result<usize> {
         let mut used = Columns::new();
         self.consumer.node.add_used(&mut used);
-        used.extend(self.consumer.inputs.get(1).into_iter().flat_map(Rel::outer));
+        used.extend(self.consumer.inputs.get(1).into_iter().flat_map(PhysicalPlan::outer));
         let rows = Binding::of_rows(&self.cursor.rel.columns, &used, self.buffered.make_contiguous());
 
         let mut prefetch = Prefetch::new(run);
@@ -115,7 +116,7 @@ impl<'p> ReadAhead<'p> {
 }
 
 /// Whether the right side of a join needs no more lookups, because its hash table is complete.
-fn is_in_memory(right: &Rel, run: &Execution<'_>) -> bool {
+fn is_in_memory(right: &PhysicalPlan, run: &Execution<'_>) -> bool {
     right.lookahead_rows == 0 && run.is_hashed(right.unfiltered().1)
 }
 

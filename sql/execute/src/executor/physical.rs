@@ -16,15 +16,16 @@ mod size;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Expr, LockWait, Node, Op, Rel, SetKind, SubqueryKind, Traits};
+use sql_bind::tree::{Expr, LockWait, Op, SetKind, SubqueryKind, Traits};
 use sql_context::settings::Vectorize;
 use sql_error::stack::level;
 use sql_plan::QueryPlan;
+use sql_plan::physical::{NodeId, PhysicalNode, PhysicalPlan};
 
 use super::demand::{Demand, has_effects, may_stop_early};
 use super::flow::Placement;
 use super::mode::{LARGE_ROWS, Mode};
-use super::{Execution, PointRead, column_scan, identity, scan, vectorized, window};
+use super::{Execution, PointRead, column_scan, vectorized, window};
 use crate::Running;
 
 /// A distributed plan must be expected to exchange at most this share of the rows that it reads with the gateway.
@@ -56,10 +57,10 @@ impl<'p> Start<'p> {
             return Start::QueryThread;
         }
 
-        let is_one_row = match &plan.rel.unfiltered().1.node {
-            Node::Scan(scan) => scan.access.is_point(&scan.table),
-            Node::Values(_, rows) => rows.len() == 1,
-            node => matches!(node, Node::Unit),
+        let is_one_row = match &plan.root.unfiltered().1.node {
+            PhysicalNode::Scan(scan) => scan.access.is_point(&scan.table),
+            PhysicalNode::Values { rows, .. } => rows.len() == 1,
+            node => matches!(node, PhysicalNode::Unit),
         };
         // Calls of stable routines are cheaper on the session's thread, which executes them.
         let is_ordered = plan.traits.has_side_effects() || plan.traits.has(Traits::SEES_WRITES);
@@ -85,28 +86,28 @@ pub(super) fn is_before_writes(running: &Running) -> bool {
 
 /// The modes of a plan's operators, by their identities. It is empty for a short query.
 #[derive(Default)]
-pub(super) struct PhysicalPlan<'p> {
-    vectorized: BTreeSet<usize>,
+pub(super) struct Modes<'p> {
+    vectorized: BTreeSet<NodeId>,
     /// Windows that must not read all their input, and therefore never overflow into DataFusion.
-    pub streamed: BTreeSet<usize>,
-    distributed: BTreeMap<usize, Placement<'p>>,
+    pub streamed: BTreeSet<NodeId>,
+    distributed: BTreeMap<NodeId, Placement<'p>>,
 }
 
-impl<'p> PhysicalPlan<'p> {
-    pub fn mode(&self, rel: &Rel) -> Mode {
-        match identity(rel) {
+impl<'p> Modes<'p> {
+    pub fn mode(&self, rel: &PhysicalPlan) -> Mode {
+        match rel.id {
             id if self.distributed.contains_key(&id) => Mode::Distributed,
             id if self.vectorized.contains(&id) => Mode::Vectorized,
             _ => Mode::Rows,
         }
     }
 
-    pub fn placement(&self, rel: &Rel) -> Option<&Placement<'p>> {
-        self.distributed.get(&identity(rel))
+    pub fn placement(&self, rel: &PhysicalPlan) -> Option<&Placement<'p>> {
+        self.distributed.get(&rel.id)
     }
 
     /// The distributed plan that includes a table scan.
-    pub fn placement_of_scan(&self, table_scan: &Rel) -> Option<&Placement<'p>> {
+    pub fn placement_of_scan(&self, table_scan: &PhysicalPlan) -> Option<&Placement<'p>> {
         self.distributed.values().find(|placement| placement.reads(table_scan))
     }
 }
@@ -142,14 +143,14 @@ impl<'p> Execution<'p> {
             subplans: BTreeMap::new(),
             run: &mut run,
         };
-        chooser.choose(&plan.rel, Usage::new(!matches!(demand, Demand::First(_)), false));
+        chooser.choose(&plan.root, Usage::new(!matches!(demand, Demand::First(_)), false));
         plan.outputs.iter().for_each(|output| chooser.choose_subqueries(output));
         run
     }
 
     /// Whether an operator below a vectorized one makes its own batches, and so is a leaf of DataFusion's plan.
-    pub(super) fn is_batch_source(&self, rel: &Rel) -> bool {
-        self.physical.mode(rel) == Mode::Distributed || self.started.contains_key(&identity(rel))
+    pub(super) fn is_batch_source(&self, rel: &PhysicalPlan) -> bool {
+        self.physical.mode(rel) == Mode::Distributed || self.started.contains_key(&rel.id)
     }
 }
 
@@ -169,15 +170,15 @@ impl Usage {
         Usage { is_drained, is_repeated, is_hashed: false }
     }
 
-    fn of_input(self, rel: &Rel, place: usize, is_hashed: bool) -> Self {
+    fn of_input(self, rel: &PhysicalPlan, place: usize, is_hashed: bool) -> Self {
         match (&rel.node, place) {
-            (Node::Filter(_), _) => self,
-            (Node::Probe(probe), 0) => Usage::new(self.is_hashed || !probe.is_indexed, !probe.outer.is_empty()),
-            (Node::Probe(_), _) => Usage::new(false, true),
-            (Node::Join(..), 1) => Usage { is_hashed, ..Usage::new(false, true) },
-            (Node::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => Usage::new(true, true),
-            (Node::Sort(..) | Node::Aggregate(_), _) => Usage::new(true, self.is_repeated),
-            (Node::Limit(..), _) => Usage::new(false, self.is_repeated),
+            (PhysicalNode::Filter { .. }, _) => self,
+            (PhysicalNode::Probe(probe), 0) => Usage::new(self.is_hashed || !probe.is_indexed, !probe.outer.is_empty()),
+            (PhysicalNode::Probe(_), _) => Usage::new(false, true),
+            (PhysicalNode::Join { .. }, 1) => Usage { is_hashed, ..Usage::new(false, true) },
+            (PhysicalNode::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => Usage::new(true, true),
+            (PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_), _) => Usage::new(true, self.is_repeated),
+            (PhysicalNode::Limit { .. }, _) => Usage::new(false, self.is_repeated),
             _ => Usage::new(self.is_drained, self.is_repeated),
         }
     }
@@ -196,7 +197,7 @@ struct Chooser<'a, 'p> {
 
 impl<'p> Chooser<'_, 'p> {
     /// Chooses for a query or a subplan. Returns whether it is large.
-    fn choose(&mut self, rel: &'p Rel, usage: Usage) -> bool {
+    fn choose(&mut self, rel: &'p PhysicalPlan, usage: Usage) -> bool {
         let is_large = self.vectorize(rel, usage);
         if self.has_candidates {
             self.distribute(rel, usage);
@@ -204,7 +205,7 @@ impl<'p> Chooser<'_, 'p> {
         is_large
     }
 
-    fn choose_subplan(&mut self, id: usize, rel: &'p Rel, usage: Usage) -> bool {
+    fn choose_subplan(&mut self, id: usize, rel: &'p PhysicalPlan, usage: Usage) -> bool {
         if let Some(is_large) = self.subplans.get(&id) {
             return *is_large;
         }
@@ -220,15 +221,19 @@ impl<'p> Chooser<'_, 'p> {
         expr.walk(&mut |part| {
             if let Op::Subquery(subquery) = &part.op {
                 let is_drained = subquery.kind != SubqueryKind::Exists;
-                self.choose_subplan(subquery.id, &subquery.rel, Usage::new(is_drained, !subquery.outer.is_empty()));
+                self.choose_subplan(
+                    subquery.id,
+                    self.run.plan.subplan(subquery),
+                    Usage::new(is_drained, !subquery.outer.is_empty()),
+                );
             }
         });
     }
 
     /// The first pass, from the leaves up: vectorizes the large scans and the eligible operators above them. Returns
     /// whether there is such a scan.
-    fn vectorize(&mut self, rel: &'p Rel, usage: Usage) -> bool {
-        if let Some(scan) = scan::of(rel) {
+    fn vectorize(&mut self, rel: &'p PhysicalPlan, usage: Usage) -> bool {
+        if let Some(scan) = rel.as_scan() {
             scan.access.for_each_expr(&mut |expr| self.choose_subqueries(expr));
             let pays = || size::rows_read(rel, scan, usage.is_drained, self.run) >= LARGE_ROWS as f64;
             let is_large = !usage.is_repeated && (self.must_vectorize || Shortcut::VectorizedPlan.is_taken_if(pays()));
@@ -237,8 +242,8 @@ impl<'p> Chooser<'_, 'p> {
 
         rel.node.for_each_expr(|expr| self.choose_subqueries(expr));
         let mut is_large = match &rel.node {
-            Node::Cte(cte, _) => {
-                self.choose_subplan(cte.id, &cte.rel, Usage::new(usage.is_drained, !cte.outer.is_empty()))
+            PhysicalNode::Cte { cte, .. } => {
+                self.choose_subplan(cte.id, &cte.root, Usage::new(usage.is_drained, !cte.outer.is_empty()))
             }
             _ => false,
         };
@@ -249,34 +254,35 @@ impl<'p> Chooser<'_, 'p> {
             is_large |= level(|| self.vectorize(input, usage.of_input(rel, place, is_hashed)));
         }
 
-        let can_stream = matches!(&rel.node, Node::Window(calls) if window::lookahead_rows(calls).is_some());
-        if can_stream && !usage.is_drained && !matches!(rel.inputs[0].node, Node::Sort(..)) {
-            self.run.physical.streamed.insert(identity(rel));
+        let can_stream = matches!(&rel.node, PhysicalNode::Window(calls) if window::lookahead_rows(calls).is_some());
+        if can_stream && !usage.is_drained && !matches!(rel.inputs[0].node, PhysicalNode::Sort { .. }) {
+            self.run.physical.streamed.insert(rel.id);
             return is_large;
         }
 
         self.mark(rel, (is_large || self.must_vectorize) && vectorized::takes(rel, self.run.plan));
-        is_large && !matches!(rel.node, Node::Limit(..))
+        is_large && !matches!(rel.node, PhysicalNode::Limit { .. })
     }
 
-    fn mark(&mut self, rel: &Rel, is_vectorized: bool) -> bool {
+    fn mark(&mut self, rel: &PhysicalPlan, is_vectorized: bool) -> bool {
         if is_vectorized {
             self.has_candidates = true;
-            self.run.physical.vectorized.insert(identity(rel));
+            self.run.physical.vectorized.insert(rel.id);
         }
         is_vectorized
     }
 
     /// The second pass, from the top down: distributes the largest vectorized subtrees for which that pays.
-    fn distribute(&mut self, rel: &'p Rel, usage: Usage) {
+    fn distribute(&mut self, rel: &'p PhysicalPlan, usage: Usage) {
         // SKIP LOCKED reads past intents, which only the root transaction can do.
-        if matches!(&rel.node, Node::Lock(tables, _) if tables.iter().any(|table| table.wait == LockWait::SkipLocked)) {
+        if matches!(&rel.node, PhysicalNode::Lock { tables, .. } if tables.iter().any(|table| table.wait == LockWait::SkipLocked))
+        {
             self.may_distribute = false;
         }
 
         // A HAVING condition can make an aggregate with many groups worth distributing.
         let is_candidate = [rel, rel.unfiltered().1].iter().any(|rel| self.run.physical.mode(rel) == Mode::Vectorized);
-        let is_scan = scan::of(rel).is_some();
+        let is_scan = rel.as_scan().is_some();
 
         if is_candidate && (is_scan || vectorized::gives_batches(rel, self.run.plan)) {
             let (operators, leaves) =
@@ -289,7 +295,7 @@ impl<'p> Chooser<'_, 'p> {
                 for leaf in leaves.into_iter().filter(|leaf| placement.place_of(leaf).is_none()) {
                     level(|| self.distribute(leaf, Usage::new(true, false)));
                 }
-                self.run.physical.distributed.insert(identity(rel), placement);
+                self.run.physical.distributed.insert(rel.id, placement);
                 return;
             }
         }
@@ -302,16 +308,16 @@ impl<'p> Chooser<'_, 'p> {
     /// The nodes for a subtree, if it can be distributed and that pays.
     fn place(
         &mut self,
-        top: &'p Rel,
-        operators: &[&'p Rel],
-        leaves: &[&'p Rel],
+        top: &'p PhysicalPlan,
+        operators: &[&'p PhysicalPlan],
+        leaves: &[&'p PhysicalPlan],
         usage: Usage,
     ) -> Option<Placement<'p>> {
         if !self.may_distribute || usage.is_repeated {
             return None;
         }
 
-        let is_large = |leaf: &&Rel| {
+        let is_large = |leaf: &&PhysicalPlan| {
             let table_scan = super::flow::table_scan_below(leaf);
             let is_large = table_scan.and_then(|(rel, scan)| column_scan::is_large(rel, scan, self.run));
             Shortcut::DistributedPlan.select(false, is_large == Some(true), true)

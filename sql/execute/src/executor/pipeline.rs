@@ -1,8 +1,9 @@
 //! The operators that look at one row at a time and keep none.
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, Node, Rel, Traits};
+use sql_bind::tree::{ColumnId, Expr, Traits};
 use sql_error::{SqlError, code};
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::buffer::key_of;
 use super::cursor::{Cursor, Opened, Operator};
@@ -10,7 +11,7 @@ use super::lookup::ReadAhead;
 use super::scan::TableScan;
 use super::{Execution, Result, system_scan};
 
-pub(super) fn filter<'p>(rel: &'p Rel, conditions: &'p [Expr]) -> Opened<'p> {
+pub(super) fn filter<'p>(rel: &'p PhysicalPlan, conditions: &'p [Expr]) -> Opened<'p> {
     Box::new(Filter { input: ReadAhead::below(rel), conditions, per_row: None, reached: 0 })
 }
 
@@ -25,12 +26,12 @@ struct Filter<'p> {
 
 /// Whether a condition is tested once, before the input starts: PostgreSQL's one-time filter. A condition on outer columns may be
 /// part of a join, and fail for rows that have no partner. So it is tested early only to prevent effects.
-fn is_one_time(condition: &Expr, input: &Rel) -> bool {
+fn is_one_time(condition: &Expr, input: &PhysicalPlan) -> bool {
     is_invariant(condition, input) && (!condition.uses(|_| true) || input.traits().has(Traits::EFFECTS))
 }
 
 /// Whether a condition has the same value for all rows of the input.
-fn is_invariant(condition: &Expr, input: &Rel) -> bool {
+fn is_invariant(condition: &Expr, input: &PhysicalPlan) -> bool {
     !condition.is_volatile_per_row() && !condition.uses(|id| input.columns.contains(&id))
 }
 
@@ -48,7 +49,7 @@ impl<'p> Operator<'p> for Filter<'p> {
                 }
 
                 let input = self.input.cursor.rel;
-                if let Node::System(table, first) = &input.node {
+                if let PhysicalNode::System { table, first } = &input.node {
                     self.input.cursor =
                         Cursor::prepared(input, Box::pin(system_scan::open(input, table, *first, per_row, run)).await?);
                 }
@@ -81,7 +82,7 @@ impl<'p> Operator<'p> for Filter<'p> {
     }
 }
 
-pub(super) fn map<'p>(rel: &'p Rel, columns: &'p [(ColumnId, Expr)]) -> Opened<'p> {
+pub(super) fn map<'p>(rel: &'p PhysicalPlan, columns: &'p [(ColumnId, Expr)]) -> Opened<'p> {
     Box::new(Map(ReadAhead::below(rel), columns))
 }
 
@@ -101,7 +102,7 @@ impl<'p> Operator<'p> for Map<'p> {
     }
 }
 
-pub(super) fn unique<'p>(rel: &'p Rel, keys: &'p [ColumnId]) -> Opened<'p> {
+pub(super) fn unique<'p>(rel: &'p PhysicalPlan, keys: &'p [ColumnId]) -> Opened<'p> {
     Box::new(Unique { input: Cursor::below(rel), keys, last: None })
 }
 
@@ -125,7 +126,7 @@ impl<'p> Operator<'p> for Unique<'p> {
 }
 
 pub(super) async fn limit<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     counts: &'p [Expr],
     ties: &'p [ColumnId],
     run: &mut Execution<'p>,
@@ -140,7 +141,7 @@ pub(super) async fn limit<'p>(
     }
 
     let (mut input, mut skipped) = (Cursor::below(rel), skipped as usize);
-    if let Node::Scan(scan) = &input.rel.node
+    if let PhysicalNode::Scan(scan) = &input.rel.node
         && left > 0
         && skipped > 0
         && run.physical.placement(input.rel).is_none()

@@ -5,9 +5,10 @@
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
-use sql_bind::tree::{Equal, EvalContext, Expr, Node, Scan, Traits};
+use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_context::Row;
 use sql_plan::QueryPlan;
+use sql_plan::physical::{Equal, PhysicalNode, Scan};
 use sql_types::Datum;
 use txn::{KeyValue, LockStrength};
 
@@ -28,7 +29,7 @@ pub(crate) struct PointRead<'p> {
 impl<'p> PointRead<'p> {
     /// If that is all the plan does, and none of its expressions waits or takes long.
     pub fn of(plan: &'p QueryPlan) -> Option<Self> {
-        let Node::Scan(scan) = &plan.rel.unfiltered().1.node else { return None };
+        let PhysicalNode::Scan(scan) = &plan.root.unfiltered().1.node else { return None };
         let is_by_key =
             !scan.table.kind().has_query() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
         (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY) && Shortcut::PointRead.is_taken())
@@ -83,7 +84,7 @@ impl<'p> PointRead<'p> {
 
     /// What the plan makes of the stored row; `None` if that does not meet its conditions.
     pub fn output(self, stored: &[u8], running: &Running) -> Result<Option<Row>> {
-        let (conditions, scanned) = self.plan.rel.unfiltered();
+        let (conditions, scanned) = self.plan.root.unfiltered();
         let (mut row, first) = (Row::new(), self.scan.first);
         row.resize_with(self.plan.columns.len(), Datum::default);
         let is_wanted = |position| scanned.columns.contains(&(first + position));

@@ -75,7 +75,7 @@ async fn one_row(plan: &QueryPlan, running: &Running, demand: Demand) -> Result<
         ..Execution::new(running, plan)
     };
     let mut rows = Vec::new();
-    let outcome = run.add_rows(&mut Cursor::new(&plan.rel), usize::MAX, &mut rows).await;
+    let outcome = run.add_rows(&mut Cursor::new(&plan.root), usize::MAX, &mut rows).await;
     whole_result(rows, outcome, demand, running)
 }
 
@@ -149,7 +149,7 @@ fn produce(
             bytes
         };
 
-        let mut cursor = Cursor::new(&plan.rel);
+        let mut cursor = Cursor::new(&plan.root);
         let mut rows = Vec::new();
         let mut outcome = run.add_rows(&mut cursor, next_bytes(), &mut rows).await;
         let Some(mut output) = link.output.lock().take() else { return whole_result(rows, outcome, demand, &running) };
@@ -283,9 +283,9 @@ struct ColumnOutput {
 
 impl ColumnOutput {
     fn of(run: &Execution<'_>) -> Option<Self> {
-        let QueryPlan { rel, outputs, columns, .. } = run.vectorizes.then_some(run.plan)?;
-        let place = |id: usize| Some((columns[id].ty.base, rel.columns.iter().position(|own| *own == id)?));
-        let builder = BatchBuilder::new(rel.columns.iter().map(|id| (id.to_string(), columns[*id].ty.base)));
+        let QueryPlan { root, outputs, columns, .. } = run.vectorizes.then_some(run.plan)?;
+        let place = |id: usize| Some((columns[id].ty.base, root.columns.iter().position(|own| *own == id)?));
+        let builder = BatchBuilder::new(root.columns.iter().map(|id| (id.to_string(), columns[*id].ty.base)));
         Some(ColumnOutput {
             columns: outputs.iter().map(|output| place(output.as_column()?)).collect::<Option<_>>()?,
             batch: RecordBatch::new_empty(builder.schema()),

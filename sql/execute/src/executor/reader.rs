@@ -15,10 +15,10 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use shortcuts::Shortcut;
-use sql_bind::tree::Scan;
 use sql_catalog::{EntryColumns, IndexKeys, Table};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
+use sql_plan::physical::Scan;
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, OwnWrites, ReadKind, ScanRequest, Transaction};
 

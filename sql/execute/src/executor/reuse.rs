@@ -6,9 +6,10 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Cte, Node, Rel, Traits};
+use sql_bind::tree::Traits;
+use sql_plan::physical::{CtePlan, PhysicalNode, PhysicalPlan};
 
-use super::{Execution, identity};
+use super::Execution;
 use crate::mutation::{self, Mutant};
 
 impl Execution<'_> {
@@ -27,15 +28,15 @@ impl Execution<'_> {
 
     /// Prepares a correlated plan for another outer row, which may have the same values as the last. `is_own` tells the
     /// WITH queries that are defined within the plan.
-    pub(super) fn restart(&mut self, plan: &Rel, is_own: impl Fn(&Cte) -> bool) {
+    pub(super) fn restart(&mut self, plan: &PhysicalPlan, is_own: impl Fn(&CtePlan) -> bool) {
         let has_new_settings = self.running.changed_view().is_some();
         let may_differ = |traits: Traits| has_new_settings || traits.has(Traits::VOLATILE);
         if !may_differ(self.plan.traits) || (self.spools.is_empty() && self.probes.is_empty()) {
             return;
         }
 
-        plan.walk_with_subplans(&mut |rel| match &rel.node {
-            Node::Cte(cte, _) if !cte.outer.is_empty() && is_own(cte) && may_differ(cte.traits) => {
+        plan.walk_with_subplans(&self.plan.subplans, &mut |rel| match &rel.node {
+            PhysicalNode::Cte { cte, .. } if !cte.outer.is_empty() && is_own(cte) && may_differ(cte.traits) => {
                 self.spools.remove(&cte.id);
             }
             _ => {}
@@ -43,12 +44,12 @@ impl Execution<'_> {
 
         // The probe of the plan's own join is shared by the outer rows. Only those of the joins within it start again.
         plan.walk(&mut |rel| {
-            if let (Node::Join(..), [_, right]) = (&rel.node, &rel.inputs[..])
-                && let probed @ Rel { node: Node::Probe(probe), .. } = right.unfiltered().1
+            if let (PhysicalNode::Join { .. }, [_, right]) = (&rel.node, &rel.inputs[..])
+                && let probed @ PhysicalPlan { node: PhysicalNode::Probe(probe), .. } = right.unfiltered().1
                 && !probe.outer.is_empty()
                 && may_differ(probed.traits())
             {
-                self.probes.remove(&identity(probed));
+                self.probes.remove(&probed.id);
             }
         });
     }

@@ -6,29 +6,20 @@ use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Traits};
 use sql_context::memory::Account;
+use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::RowCodec;
 use txn::{KeyValue, LockStrength, ScanRequest};
 
 use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
 use super::mode::LARGE_ROWS;
-use super::{Execution, Reader, Result, aside, aside_async, identity};
+use super::{Execution, Reader, Result, aside, aside_async};
 use crate::columns::BatchBuilder;
 use crate::counting::ScanCount;
 
-/// The scan that an operator is, or that it filters by conditions which do not wait.
-pub(super) fn of(rel: &Rel) -> Option<&Scan> {
-    match rel.unfiltered() {
-        (conditions, Rel { node: Node::Scan(scan), .. }) => {
-            conditions.iter().all(|condition| !condition.traits.has(Traits::WAITS)).then_some(scan)
-        }
-        _ => None,
-    }
-}
-
-pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     if let Some(assignment) = &run.assignment {
         return Ok(Box::new(ColumnScan::over(rel, scan, assignment.rest.clone(), run)?));
     }
@@ -42,7 +33,7 @@ pub(super) async fn open<'p>(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'
 }
 
 pub(super) struct TableScan<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     scan: &'p Scan,
     reader: Reader<'p>,
     conditions: &'p [Expr],
@@ -65,7 +56,7 @@ pub(super) struct Decoders {
 }
 
 impl Decoders {
-    pub fn new(rel: &Rel, scan: &Scan) -> Self {
+    pub fn new(rel: &PhysicalPlan, scan: &Scan) -> Self {
         let (conditions, mut used) = (rel.unfiltered().0, Columns::new());
         conditions.iter().for_each(|condition| condition.for_each_column(|id| _ = used.insert(id)));
         Decoders {
@@ -76,14 +67,14 @@ impl Decoders {
 }
 
 impl<'p> TableScan<'p> {
-    pub async fn new(rel: &'p Rel, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
+    pub async fn new(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
         let reader = Reader::new(scan, LockStrength::None, run).await?;
         Ok(Self::resume(rel, scan, Arc::new(Decoders::new(rel, scan)), reader, Vec::new(), run))
     }
 
     /// A scan that returns the rows of `page`, and then those of `reader`.
     pub fn resume(
-        rel: &'p Rel,
+        rel: &'p PhysicalPlan,
         scan: &'p Scan,
         decoders: Arc<Decoders>,
         reader: Reader<'p>,
@@ -119,7 +110,7 @@ impl<'p> TableScan<'p> {
             left -= skipped;
             self.count.rows += skipped;
             if let Some(statistics) = &mut run.statistics {
-                statistics.entry(identity(self.rel)).or_default().rows_read += skipped as u64;
+                statistics.entry(self.rel.id).or_default().rows_read += skipped as u64;
             }
             sql_context::interrupt::check()?;
             tokio::task::coop::consume_budget().await;
@@ -149,7 +140,7 @@ impl<'p> TableScan<'p> {
         }
         Shortcut::ScanPages.reached_if(self.rows_passed > 0);
 
-        if let Some(lookups) = run.lookups.get_mut(&identity(self.rel)) {
+        if let Some(lookups) = run.lookups.get_mut(&self.rel.id) {
             Box::pin(lookups.note_overrun(run.account.clone())).await?;
         }
 
@@ -175,7 +166,7 @@ impl<'p> TableScan<'p> {
             self.count.rows += 1;
             run.spend(value.len())?;
             if let Some(statistics) = &mut run.statistics {
-                statistics.entry(identity(self.rel.unfiltered().1)).or_default().rows_read += 1;
+                statistics.entry(self.rel.unfiltered().1.id).or_default().rows_read += 1;
             }
             if let Some(tested) = &self.decoders.tested {
                 tested.decode_into(value, &mut run.row[self.scan.first..])?;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Effect, Expr, Node, Traits};
+use sql_bind::tree::{Effect, Expr, Traits};
 use sql_catalog::{LockMode, Privileges};
 use sql_context::Row;
+use sql_plan::physical::PhysicalNode;
 use sql_types::{Datum, row_bytes};
 
 use super::cursor::Cursor;
@@ -16,8 +17,8 @@ impl<'p> Execution<'p> {
     pub(super) fn may_draw_in_batches(&self) -> bool {
         let plan = self.plan;
         plan.traits.has(Traits::EFFECTS)
-            && !matches!(plan.rel.node, Node::Unit)
-            && !plan.rel.traits().has(Traits::EFFECTS)
+            && !matches!(plan.root.node, PhysicalNode::Unit)
+            && !plan.root.traits().has(Traits::EFFECTS)
             && plan.outputs.iter().all(|output| !output.traits.has(Traits::WAITS) || output.drawn_sequence().is_some())
             && Shortcut::SequenceBatches.is_enabled()
     }
@@ -66,7 +67,7 @@ impl<'p> Execution<'p> {
 
     /// Before the first row of a plan that is one VALUES list: reserves the values that its rows will draw.
     pub(super) async fn reserve_for_values(&mut self) -> Result<()> {
-        let Node::Values(_, rows) = &self.plan.rel.node else { return Ok(()) };
+        let PhysicalNode::Values { rows, .. } = &self.plan.root.node else { return Ok(()) };
         let is_plain =
             rows.iter().flatten().all(|value| !value.traits.has(Traits::WAITS) || value.drawn_sequence().is_some());
         if is_plain { self.reserve_draws(count_draws(rows.iter().flatten(), 1)).await } else { Ok(()) }

@@ -5,14 +5,19 @@ mod merge;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Rel, SetKind, SetOperation};
+use sql_bind::tree::SetKind;
+use sql_plan::physical::{PhysicalPlan, SetOperation};
 use sql_types::Datum;
 
 use super::buffer::{KeyTable, RowBuffer, key_of};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
-pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(
+    rel: &'p PhysicalPlan,
+    set: &'p SetOperation,
+    run: &mut Execution<'p>,
+) -> Result<Opened<'p>> {
     if !set.merge_order.is_empty() {
         return Ok(merge::open(rel, set));
     }
@@ -29,7 +34,7 @@ pub(super) async fn open<'p>(rel: &'p Rel, set: &'p SetOperation, run: &mut Exec
 }
 
 struct Combine<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     set: &'p SetOperation,
     /// The input that is being read, and its place.
     input: Cursor<'p>,

@@ -1,7 +1,8 @@
 //! The row executor's sort. Rows that are alike stay in their order.
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, Rel, SortKey};
+use sql_bind::tree::{ColumnId, Expr, SortKey};
+use sql_plan::physical::PhysicalPlan;
 use sql_storage::pack;
 
 use super::buffer::{load, put_sort_key};
@@ -10,7 +11,7 @@ use super::sorter::{Sorted, Sorter};
 use super::{Execution, Result};
 
 pub(super) async fn open<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     keys: &'p [SortKey],
     needed: &'p [Expr],
     run: &mut Execution<'p>,

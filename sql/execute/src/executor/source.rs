@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Cte, Expr, Op, RoutineCall};
+use sql_bind::tree::{ColumnId, Expr, Op, RoutineCall};
 use sql_catalog::Language;
 use sql_functions::Rows;
+use sql_plan::physical::CtePlan;
 use sql_types::{Datum, row_bytes};
 
 use super::buffer::{RowBuffer, packed};
@@ -154,19 +155,25 @@ pub(super) struct Spool<'p> {
     row: Vec<Datum>,
 }
 
-pub(super) fn cte<'p>(cte: &'p Cte, ids: &'p [ColumnId], run: &mut Execution<'p>) -> Opened<'p> {
+pub(super) fn cte<'p>(cte: &'p CtePlan, ids: &'p [ColumnId], run: &mut Execution<'p>) -> Opened<'p> {
     let outer = packed(run.values(&cte.outer));
     if run.spools.get(&cte.id).is_none_or(|spool| spool.outer != outer) {
         run.spools.insert(
             cte.id,
-            Spool { outer, rows: RowBuffer::default(), rest: Cursor::new(&cte.rel), error: None, row: run.row.clone() },
+            Spool {
+                outer,
+                rows: RowBuffer::default(),
+                rest: Cursor::new(&cte.root),
+                error: None,
+                row: run.row.clone(),
+            },
         );
     }
     Box::new(CteReader { cte, ids, at: 0 })
 }
 
 struct CteReader<'p> {
-    cte: &'p Cte,
+    cte: &'p CtePlan,
     ids: &'p [ColumnId],
     at: usize,
 }

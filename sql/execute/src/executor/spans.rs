@@ -5,10 +5,11 @@ mod search;
 use std::cmp::Ordering;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Bound, Comparison, Equal, EvalContext, Expr, Op, Path, Scan};
+use sql_bind::tree::{Comparison, EvalContext, Expr, Op};
 use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
 use sql_functions::{FunctionContext, like_prefix};
+use sql_plan::physical::{Bound, Equal, Path, Scan};
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
 use super::inverted::Intersection;

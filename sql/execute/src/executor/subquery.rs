@@ -76,7 +76,8 @@ impl<'p> Execution<'p> {
 
     /// Returns the value of a subquery that gave so many rows, and keeps it if no outer row can change it.
     fn note_value(&mut self, subquery: &Subquery, rows: usize, value: Datum) -> Datum {
-        let is_empty = rows == 0 && !subquery.traits.has(Traits::VOLATILE) && self.is_always_empty(&subquery.rel);
+        let is_empty =
+            rows == 0 && !subquery.traits.has(Traits::VOLATILE) && self.is_always_empty(self.plan.subplan(subquery));
         if (subquery.outer.is_empty() || is_empty) && value.heap_bytes() <= ANSWER_BYTES {
             self.subqueries.entry(subquery.id).or_default().constant = Some(value.clone());
         }
@@ -102,7 +103,7 @@ impl<'p> Execution<'p> {
             return Ok(known.clone());
         }
 
-        self.restart(&subquery.rel, |cte| Some(cte.id) > subquery.enclosing_cte);
+        self.restart(self.plan.subplan(subquery), |cte| Some(cte.id) > subquery.enclosing_cte);
         let answer = Arc::new(self.run_subquery(subquery).await?);
         if subquery.outer.is_empty() || (!subquery.traits.has(Traits::VOLATILE) && Shortcut::SubqueryCache.is_enabled())
         {
@@ -118,8 +119,9 @@ impl<'p> Execution<'p> {
         Ok(answer)
     }
 
-    async fn run_subquery(&mut self, Subquery { kind, rel, columns, .. }: &'p Subquery) -> Result<Answer> {
-        let (mut cursor, mut answer) = (Cursor::new(rel), Answer::default());
+    async fn run_subquery(&mut self, subquery: &'p Subquery) -> Result<Answer> {
+        let Subquery { kind, columns, .. } = subquery;
+        let (mut cursor, mut answer) = (Cursor::new(self.plan.subplan(subquery)), Answer::default());
         while cursor.next(self).await? {
             match kind {
                 SubqueryKind::Scalar if answer.rows.len() > 0 => {

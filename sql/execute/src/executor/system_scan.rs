@@ -4,12 +4,13 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Comparison, Expr, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Comparison, Expr, Op, Traits};
 use sql_catalog::pg_catalog::SystemTable;
 use sql_context::Row;
 use sql_pg_catalog::{
     CachedRows, Selection, constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index,
 };
+use sql_plan::physical::PhysicalPlan;
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
@@ -20,7 +21,7 @@ const LOOKUP_STEPS: usize = 256;
 
 /// Gives the rows that may satisfy `conditions`. It tests and removes the leading simple ones; the caller tests the rest.
 pub(super) async fn open<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     table: &SystemTable,
     first: ColumnId,
     conditions: &mut Vec<&'p Expr>,

@@ -1,7 +1,7 @@
 //! The operators that work on Arrow batches: large sorts, aggregates, hash joins, windows and set operations.
 //!
 //! ```text
-//!   Rel ─ lower ─▶ LogicalPlan ─ DataFusion's physical planner ─▶ its operators ─▶ batches ─▶ rows
+//!   PhysicalPlan ─ lower ─▶ LogicalPlan ─ DataFusion's physical planner ─▶ its operators ─▶ batches ─▶ rows
 //!                      └ leaves: whatever else the plan has, asked for a batch at a time
 //! ```
 //!
@@ -37,7 +37,8 @@ pub(super) use capability::{gives_batches, outline, takes};
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Node, Rel};
+use sql_bind::tree::ColumnId;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::cursor::{Batches, Opened, Operator};
 use super::{Execution, Result};
@@ -45,10 +46,10 @@ use crate::columns::{BatchBuilder, load_datum};
 use plan::RunningPlan;
 
 /// REQUIRES: [`takes`].
-pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let source: Box<dyn Batches<'p> + 'p> = match &rel.node {
-        Node::Window(window) => Box::new(window::Windows::new(rel, window, run).await?),
-        Node::SetOperation(set) => set_operation::open(rel, set, run).await?,
+        PhysicalNode::Window(window) => Box::new(window::Windows::new(rel, window, run).await?),
+        PhysicalNode::SetOperation(set) => set_operation::open(rel, set, run).await?,
         _ => Box::new(RunningPlan::start(rel, run, |lowering| lowering.whole(rel)).await?),
     };
     let builder = leaves::builder_for(rel, run.plan);

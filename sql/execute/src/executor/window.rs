@@ -5,14 +5,15 @@ mod evaluator;
 pub(super) use evaluator::Evaluator;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Expr, FrameBound, FrameUnits, Rel, Window, WindowCall, WindowFunction};
+use sql_bind::tree::{Expr, FrameBound, FrameUnits, Window, WindowCall, WindowFunction};
 use sql_parser::FrameExclusion;
+use sql_plan::physical::PhysicalPlan;
 
 use super::buffer::{RowBuffer, load, packed, put_key, put_sort_key};
 use super::cursor::{Cursor, Opened, Operator};
 use super::{Execution, Result};
 
-pub(super) async fn open<'p>(rel: &'p Rel, window: &'p Window, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(rel: &'p PhysicalPlan, window: &'p Window, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let evaluator = Evaluator::new(window, run).await?;
     let mut input = Cursor::below(rel);
     let ahead = input.next(run).await?.then(|| packed(run.values(&input.rel.columns)));

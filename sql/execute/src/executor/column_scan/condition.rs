@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, BooleanArray};
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Traits};
 use sql_plan::arrow_type::data_type;
+use sql_plan::physical::PhysicalPlan;
 use sql_storage::integer_datum;
 use sql_types::{Datum, Numeric, PgType, compare};
 
@@ -15,7 +16,7 @@ use crate::column_cache::{Column, Integers};
 use crate::engine::KeyFilter;
 use crate::executor::buffer::KeyMap;
 use crate::executor::kernels::{Operands, constant};
-use crate::executor::{Execution, Result, identity};
+use crate::executor::{Execution, Result};
 
 /// Of so many values, of up to so many bytes, it is remembered whether they satisfy a condition.
 const VERDICTS_MAX: usize = 4_096;
@@ -36,8 +37,8 @@ pub(super) struct PageFilter {
 
 impl PageFilter {
     /// For pages of the columns `ids`.
-    pub fn new(rel: &Rel, ids: &[ColumnId], run: &Execution<'_>) -> Self {
-        let filters = run.key_filters.get(&identity(rel)).into_iter().flatten();
+    pub fn new(rel: &PhysicalPlan, ids: &[ColumnId], run: &Execution<'_>) -> Self {
+        let filters = run.key_filters.get(&rel.id).into_iter().flatten();
         let join_keys = filters.filter_map(|(id, keys)| Some((ids.iter().position(|own| own == id)?, keys.clone())));
         let conditions = rel.unfiltered().0.iter().map(|condition| Condition::new(condition, ids, run));
         PageFilter { join_keys: join_keys.collect(), conditions: conditions.collect() }

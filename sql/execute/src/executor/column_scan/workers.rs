@@ -20,9 +20,9 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::RwLock;
 use shortcuts::Shortcut;
-use sql_bind::tree::{Rel, Scan};
 use sql_context::apart::Items;
 use sql_error::stack::DeepStream;
+use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_types::Datum;
 use tokio::sync::OwnedSemaphorePermit;
 use txn::{ScanRequest, Span};
@@ -47,7 +47,13 @@ pub(super) struct Workers {
 
 impl Workers {
     /// For all that a source has left; `None` where the scan is to do without, or the node has none to spare.
-    pub fn launch(rel: &Rel, scan: &Scan, source: &Source, filter: &PageFilter, run: &Execution<'_>) -> Option<Self> {
+    pub fn launch(
+        rel: &PhysicalPlan,
+        scan: &Scan,
+        source: &Source,
+        filter: &PageFilter,
+        run: &Execution<'_>,
+    ) -> Option<Self> {
         let (Running { resources, levels, .. }, ScanRequest { start, end, .. }) = (run.running, &source.rest);
         let count =
             Some(wanted(rel, scan, run)?.min(resources.workers.available_permits())).filter(|count| *count > 0)?;
@@ -118,7 +124,7 @@ impl Worker {
 }
 
 /// How many workers a scan should have, by PostgreSQL's settings.
-pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
+pub(in crate::executor) fn wanted(rel: &PhysicalPlan, scan: &Scan, run: &Execution<'_>) -> Option<usize> {
     // Nothing of a statement may read while a routine that it has called runs.
     let is_parallel = scan.access.is_unordered
         && run.running.routines.is_none()
@@ -127,10 +133,10 @@ pub(in crate::executor) fn wanted(rel: &Rel, scan: &Scan, run: &Execution<'_>) -
 }
 
 /// Whether a scan is expected to read `min_parallel_table_scan_size`; `None` without statistics.
-pub(in crate::executor) fn is_large(rel: &Rel, scan: &Scan, run: &Execution<'_>) -> Option<bool> {
+pub(in crate::executor) fn is_large(rel: &PhysicalPlan, scan: &Scan, run: &Execution<'_>) -> Option<bool> {
     let (statistics, settings) = (scan.statistics.as_ref()?, &run.running.view.settings);
     let width: usize = scan.table.columns.iter().filter_map(|column| Some(statistics.column(column)?.width)).sum();
-    let bytes = sql_plan::estimate(rel.unfiltered().1) * (ROW_BYTES + width) as f64;
+    let bytes = rel.unfiltered().1.rows * (ROW_BYTES + width) as f64;
     Some(bytes as usize / settings.integer("block_size")? >= settings.integer("min_parallel_table_scan_size")?)
 }
 

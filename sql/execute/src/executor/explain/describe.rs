@@ -2,39 +2,42 @@
 
 use std::collections::BTreeSet;
 
-use sql_bind::tree::{Access, Equal, JoinKind, Node, Path, Rel, Scan, SetKind};
+use sql_bind::tree::{JoinKind, SetKind};
 use sql_catalog::Table;
+use sql_plan::physical::{Access, Equal, Path, PhysicalNode, PhysicalPlan, Scan};
 
 use super::Printer;
 use crate::regional::home;
 use crate::report::{PlanNode, Property};
 
 impl Printer<'_, '_> {
-    pub(super) fn describe(&self, rel: &Rel, is_vectorized: bool) -> PlanNode {
+    pub(super) fn describe(&self, rel: &PhysicalPlan, is_vectorized: bool) -> PlanNode {
         let mut node = match &rel.node {
-            Node::Scan(scan) => return self.describe_scan(scan),
-            Node::System(table, _) => PlanNode::new("Seq Scan").on(table.name),
-            Node::Cte(cte, _) => cte_scan(&cte.name),
-            Node::Step(_, name, _) => cte_scan(name),
-            Node::Lock(..) if crate::executor::demand::is_recheck(rel) => PlanNode::new("Recheck Rows"),
-            Node::Lock(..) => PlanNode::new("LockRows"),
-            Node::Unit | Node::Barrier | Node::Filter(_) | Node::Map(_) => PlanNode::new("Result"),
-            Node::Values(..) => PlanNode::new("Values Scan"),
-            Node::Functions(..) => PlanNode::new("Function Scan"),
-            Node::WorkTable(..) => PlanNode::new("WorkTable Scan"),
-            Node::Join(JoinKind::Expand, _) => PlanNode::new("ProjectSet"),
-            Node::Join(kind, _) => join(*kind, is_vectorized),
-            Node::Probe(probe) if probe.keys.is_empty() => PlanNode::new("Materialize"),
-            Node::Probe(probe) => PlanNode::new(if probe.is_indexed { "Hash or Index Lookup" } else { "Hash" }),
-            Node::Aggregate(aggregate) if aggregate.keys.is_empty() => {
+            PhysicalNode::Scan(scan) => return self.describe_scan(scan),
+            PhysicalNode::System { table, .. } => PlanNode::new("Seq Scan").on(table.name),
+            PhysicalNode::Cte { cte, .. } => cte_scan(&cte.name),
+            PhysicalNode::Step { name, .. } => cte_scan(name),
+            PhysicalNode::Lock { .. } if crate::executor::demand::is_recheck(rel) => PlanNode::new("Recheck Rows"),
+            PhysicalNode::Lock { .. } => PlanNode::new("LockRows"),
+            PhysicalNode::Unit | PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => PlanNode::new("Result"),
+            PhysicalNode::Values { .. } => PlanNode::new("Values Scan"),
+            PhysicalNode::Functions { .. } => PlanNode::new("Function Scan"),
+            PhysicalNode::WorkTable { .. } => PlanNode::new("WorkTable Scan"),
+            PhysicalNode::Join { kind: JoinKind::Expand, .. } => PlanNode::new("ProjectSet"),
+            PhysicalNode::Join { kind, .. } => join(*kind, is_vectorized),
+            PhysicalNode::Probe(probe) if probe.keys.is_empty() => PlanNode::new("Materialize"),
+            PhysicalNode::Probe(probe) => PlanNode::new(if probe.is_indexed { "Hash or Index Lookup" } else { "Hash" }),
+            PhysicalNode::Aggregate(aggregate) if aggregate.keys.is_empty() => {
                 PlanNode::new("Aggregate").with("Strategy", "Plain")
             }
-            Node::Aggregate(_) => PlanNode::new("Aggregate").titled("HashAggregate".into()).with("Strategy", "Hashed"),
-            Node::Window(_) => PlanNode::new("WindowAgg"),
-            Node::Sort(..) => PlanNode::new("Sort"),
-            Node::Unique(_) => PlanNode::new("Unique"),
-            Node::Limit(..) => PlanNode::new("Limit"),
-            Node::SetOperation(set) => match set.kind {
+            PhysicalNode::Aggregate(_) => {
+                PlanNode::new("Aggregate").titled("HashAggregate".into()).with("Strategy", "Hashed")
+            }
+            PhysicalNode::Window(_) => PlanNode::new("WindowAgg"),
+            PhysicalNode::Sort { .. } => PlanNode::new("Sort"),
+            PhysicalNode::Unique { .. } => PlanNode::new("Unique"),
+            PhysicalNode::Limit { .. } => PlanNode::new("Limit"),
+            PhysicalNode::SetOperation(set) => match set.kind {
                 SetKind::Union if !set.merge_order.is_empty() => PlanNode::new("Merge Append"),
                 SetKind::Union => PlanNode::new("Append"),
                 SetKind::Recursive(_) => PlanNode::new("Recursive Union"),
@@ -48,22 +51,24 @@ impl Printer<'_, '_> {
             },
         };
         match &rel.node {
-            Node::Functions(calls, _) => {
+            PhysicalNode::Functions { calls, .. } => {
                 node.detail("Function Call", self.list(calls.iter().map(|(_, call)| call), ", "))
             }
-            Node::Join(..) if rel.lookahead_rows > 0 && !is_vectorized => node.detail("Lookups", "Batched".to_owned()),
-            Node::Join(_, on) => node.detail("Join Filter", self.list(on, " AND ")),
-            Node::Probe(probe) if !probe.keys.is_empty() => {
+            PhysicalNode::Join { .. } if rel.lookahead_rows > 0 && !is_vectorized => {
+                node.detail("Lookups", "Batched".to_owned())
+            }
+            PhysicalNode::Join { on, .. } => node.detail("Join Filter", self.list(on, " AND ")),
+            PhysicalNode::Probe(probe) if !probe.keys.is_empty() => {
                 node.detail(
                     "Hash Cond",
                     format!("({}) = ({})", self.list(&probe.keys, ", "), self.list(&probe.values, ", ")),
                 );
             }
-            Node::Aggregate(aggregate) if !aggregate.keys.is_empty() => {
+            PhysicalNode::Aggregate(aggregate) if !aggregate.keys.is_empty() => {
                 node.details
                     .push(("Group Key", Property::List(aggregate.keys.iter().map(|id| self.column(*id)).collect())));
             }
-            Node::Sort(keys, _) => {
+            PhysicalNode::Sort { keys, .. } => {
                 node.details.push(("Sort Key", Property::List(keys.iter().map(|key| self.sort_key(*key)).collect())));
             }
             _ => {}

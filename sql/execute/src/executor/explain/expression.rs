@@ -1,10 +1,9 @@
 //! Expressions and access paths as EXPLAIN writes them.
 
-use sql_bind::tree::{
-    Bound, ColumnId, Effect, Equal, Expr, Node, Op, Path, Rel, SearchOperator, SortKey, SubqueryKind,
-};
+use sql_bind::tree::{ColumnId, Effect, Expr, Op, SortKey, SubqueryKind};
 use sql_catalog::Table;
 use sql_error::stack::level;
+use sql_plan::physical::{Bound, Equal, Path, PhysicalNode, PhysicalPlan, SearchOperator};
 use sql_types::{Datum, to_text};
 
 use super::Printer;
@@ -14,18 +13,18 @@ use crate::report::Constants;
 const NAME_BYTES_MAX: usize = 120;
 
 impl Printer<'_, '_> {
-    pub(super) fn name_columns(&mut self, rel: &Rel) {
+    pub(super) fn name_columns(&mut self, rel: &PhysicalPlan) {
         rel.inputs.iter().for_each(|input| level(|| self.name_columns(input)));
         let names: Vec<(ColumnId, String)> = match &rel.node {
-            Node::Map(list) | Node::Functions(list, _) => {
+            PhysicalNode::Map { values: list } | PhysicalNode::Functions { calls: list, .. } => {
                 list.iter().map(|(id, expr)| (*id, self.expr(expr))).collect()
             }
-            Node::System(table, first) => rel
+            PhysicalNode::System { table, first } => rel
                 .columns
                 .iter()
                 .map(|id| (*id, format!("{}.{}", table.name, table.columns[id - first].name)))
                 .collect(),
-            Node::Aggregate(aggregate) => aggregate
+            PhysicalNode::Aggregate(aggregate) => aggregate
                 .calls
                 .iter()
                 .map(|(id, call)| {

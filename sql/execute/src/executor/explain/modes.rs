@@ -1,16 +1,16 @@
 //! How an operator runs: its planned mode, and after execution what became of that.
 
-use sql_bind::tree::{Node, Rel};
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::Printer;
 use crate::executor::mode::Mode;
 use crate::executor::physical::Start;
-use crate::executor::{Demand, identity, vectorized};
+use crate::executor::{Demand, vectorized};
 use crate::report::{PlanNode, Property};
 
 impl Printer<'_, '_> {
     /// Whether DataFusion runs an operator.
-    pub(super) fn is_vectorized(&self, rel: &Rel, is_within_batches: bool) -> bool {
+    pub(super) fn is_vectorized(&self, rel: &PhysicalPlan, is_within_batches: bool) -> bool {
         // An overflow takes along the inputs that had not started.
         let has_overflowed = match self.statistics(rel) {
             Some(statistics) => statistics.overflowed_after.is_some(),
@@ -20,10 +20,16 @@ impl Printer<'_, '_> {
     }
 
     /// Describes `rel`, together with the filters and computed columns from `top` down to it.
-    pub(super) fn describe_mode(&self, node: &mut PlanNode, top: &Rel, rel: &Rel, is_vectorized: bool) {
+    pub(super) fn describe_mode(
+        &self,
+        node: &mut PlanNode,
+        top: &PhysicalPlan,
+        rel: &PhysicalPlan,
+        is_vectorized: bool,
+    ) {
         let run = self.run;
         let statistics = self.statistics(rel).unwrap_or_default();
-        if matches!(rel.node, Node::Scan(_))
+        if matches!(rel.node, PhysicalNode::Scan(_))
             && let Some(placement) = run.physical.placement_of_scan(rel)
         {
             node.detail("Pushed Down", placement.pushed_down.to_owned());
@@ -33,19 +39,18 @@ impl Printer<'_, '_> {
             }
         }
 
-        let merged =
-            std::iter::successors(Some(top), |above| above.inputs.first().filter(|_| !std::ptr::eq(*above, rel)));
+        let merged = std::iter::successors(Some(top), |above| above.inputs.first().filter(|_| above.id != rel.id));
         for operator in merged {
             let Some(placement) = run.physical.placement(operator) else { continue };
             let counted = self.statistics(operator).unwrap_or_default();
             node.detail("Distributed", placement.exchange_name().to_owned());
             node.details.push(number("Nodes Planned", placement.spec.node_count()));
             // A scan has its own counters.
-            if counted.nodes > 1 && !matches!(rel.node, Node::Scan(_)) {
+            if counted.nodes > 1 && !matches!(rel.node, PhysicalNode::Scan(_)) {
                 node.details.push(number("Nodes", counted.nodes));
                 node.details.push(number("Bytes Exchanged", counted.bytes_exchanged));
             }
-            if let Some(why) = run.flow_failures.get(&identity(operator)) {
+            if let Some(why) = run.flow_failures.get(&operator.id) {
                 node.detail("Run Again Locally", why.clone());
             }
         }

@@ -91,7 +91,7 @@ fn read(flow: Arc<Flow>, place: usize, spans: Vec<Span>) -> Items<RecordBatch> {
         for span in spans {
             let assignment = Some(Assignment::new(span, flow.spec.scans[place].pages));
             let mut run = Execution { vectorizes: true, assignment, ..Execution::new(&flow.running, plan) };
-            let mut cursor = Cursor::new(&plan.rel);
+            let mut cursor = Cursor::new(&plan.root);
             while let batch = cursor
                 .next_batch(&mut builder, &mut run)
                 .await

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sql_bind::tree::{Access, ColumnId, Columns, Expr, Node, Rel, Scan, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Traits};
 use sql_catalog::{Catalog, Table};
 use sql_error::SqlError;
 use sql_plan::QueryPlan;
+use sql_plan::physical::{Access, NodeId, PhysicalNode, PhysicalPlan, Scan};
 use sql_types::{PgType, Type};
 
 use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr};
@@ -45,7 +46,7 @@ enum PipelineStep {
 
 impl Pipeline {
     /// Of these operators, from a scan upwards; `None` unless all of them can travel.
-    pub fn of(operators: &[&Rel], scan: &Scan, run: &Execution<'_>) -> Option<Self> {
+    pub fn of(operators: &[&PhysicalPlan], scan: &Scan, run: &Execution<'_>) -> Option<Self> {
         let read = &operators.first()?.columns;
         let mut pipeline = Pipeline {
             table_id: scan.table.id,
@@ -58,7 +59,7 @@ impl Pipeline {
         (pipeline.stored.len() == read.len()).then_some(pipeline)
     }
 
-    fn add(&mut self, rel: &Rel, run: &Execution<'_>) -> Option<()> {
+    fn add(&mut self, rel: &PhysicalPlan, run: &Execution<'_>) -> Option<()> {
         let mut used = Columns::new();
         rel.node.add_used(&mut used);
         if used.iter().any(|id| !self.types.contains_key(id)) {
@@ -67,9 +68,11 @@ impl Pipeline {
         }
         let wire = |expr: &Expr| WireExpr::of(expr, &run.running.eval_context(), EXPRESSION_LEVELS_MAX);
         let step = match &rel.node {
-            Node::Scan(_) => PipelineStep::Scan,
-            Node::Filter(conditions) => PipelineStep::Filter(conditions.iter().map(wire).collect::<Option<_>>()?),
-            Node::Map(list) => {
+            PhysicalNode::Scan(_) => PipelineStep::Scan,
+            PhysicalNode::Filter { conditions } => {
+                PipelineStep::Filter(conditions.iter().map(wire).collect::<Option<_>>()?)
+            }
+            PhysicalNode::Map { values: list } => {
                 self.types.extend(list.iter().map(|(id, _)| (*id, run.plan.columns[*id].ty.clone())));
                 PipelineStep::Map(list.iter().map(|(id, expr)| Some((*id, wire(expr)?))).collect::<Option<_>>()?)
             }
@@ -91,20 +94,20 @@ impl Pipeline {
             return Err(SqlError::internal("the table has other columns here"));
         }
         let mut below = None;
-        for (step, columns) in &self.steps {
-            let rel = Rel::new(self.node(step, table)?, Vec::from_iter(below));
-            below = Some(Rel { columns: columns.clone(), ..rel });
+        for ((step, columns), id) in self.steps.iter().zip(1..) {
+            let rel = PhysicalPlan::new(self.node(step, table)?, Vec::from_iter(below));
+            below = Some(PhysicalPlan { id: NodeId(id), columns: columns.clone(), ..rel });
         }
         let width = self.types.last_key_value().map_or(0, |(id, _)| id + 1);
         let column = |id| self.types.get(&id).cloned().unwrap_or_else(|| PgType::Unknown.into()).into();
-        let (rel, columns) = (below.unwrap_or_default(), (0..width).map(column).collect());
-        Ok(QueryPlan { rel, outputs: Vec::new(), columns, traits: Traits::default() })
+        let (root, columns) = (below.unwrap_or_default(), (0..width).map(column).collect());
+        Ok(QueryPlan { root, subplans: BTreeMap::new(), outputs: Vec::new(), columns, traits: Traits::default() })
     }
 
-    fn node(&self, step: &PipelineStep, table: &Arc<Table>) -> Result<Node> {
+    fn node(&self, step: &PipelineStep, table: &Arc<Table>) -> Result<PhysicalNode> {
         let exprs = |list: &[WireExpr]| list.iter().map(WireExpr::to_expr).collect::<Result<Vec<_>>>();
         Ok(match step {
-            PipelineStep::Scan => Node::Scan(Box::new(Scan {
+            PipelineStep::Scan => PhysicalNode::Scan(Box::new(Scan {
                 table: table.clone(),
                 first: self.first,
                 statistics: None,
@@ -113,10 +116,10 @@ impl Pipeline {
                 generated_region: None,
                 membership: None,
             })),
-            PipelineStep::Filter(conditions) => Node::Filter(exprs(conditions)?),
-            PipelineStep::Map(list) => {
-                Node::Map(list.iter().map(|(id, expr)| Ok((*id, expr.to_expr()?))).collect::<Result<_>>()?)
-            }
+            PipelineStep::Filter(conditions) => PhysicalNode::Filter { conditions: exprs(conditions)? },
+            PipelineStep::Map(list) => PhysicalNode::Map {
+                values: list.iter().map(|(id, expr)| Ok((*id, expr.to_expr()?))).collect::<Result<_>>()?,
+            },
         })
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use datafusion::catalog::TableProvider;
 use kv_types::version::Feature;
 use shortcuts::Shortcut;
-use sql_bind::tree::{AggregateCall, Node, Rel, Scan, Traits};
+use sql_bind::tree::{AggregateCall, Traits};
 use sql_error::stack::level;
-use sql_plan::estimate;
 use sql_plan::logical::StoredTable;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan, Scan};
 use sql_types::PgType;
 use txn::{ReadKind, Span};
 
@@ -38,7 +38,7 @@ pub(in crate::executor) struct Placement<'p> {
     /// Without functions so far.
     pub spec: FlowSpec,
     /// The leaves that are its scans, in their order. The gateway reads the others.
-    pub scans: Vec<&'p Rel>,
+    pub scans: Vec<&'p PhysicalPlan>,
     /// The keys of a plan that is a single scan, if it must be read in order and on demand.
     pub ordered_span: Option<Span>,
     /// What the leaseholders compute, in the words of EXPLAIN.
@@ -48,7 +48,12 @@ pub(in crate::executor) struct Placement<'p> {
 impl<'p> Placement<'p> {
     /// For the vectorized `operators` from `top` down, or none if `top` is a scan. The leaseholders read those of `leaves`
     /// that they can. `None` if the gateway must run the subtree.
-    pub fn of(top: &'p Rel, operators: &[&'p Rel], leaves: &[&'p Rel], run: &mut Execution<'p>) -> Option<Self> {
+    pub fn of(
+        top: &'p PhysicalPlan,
+        operators: &[&'p PhysicalPlan],
+        leaves: &[&'p PhysicalPlan],
+        run: &mut Execution<'p>,
+    ) -> Option<Self> {
         if leaves.is_empty() || !can_distribute(top, operators, run) {
             return None;
         }
@@ -66,11 +71,11 @@ impl<'p> Placement<'p> {
             ordered_span = (operators.is_empty() && !is_drained(top)).then_some(span);
         }
 
-        let shuffles = |rel: &&Rel| match rel.node {
-            Node::Aggregate(_) => {
-                Shortcut::ShuffledAggregate.is_taken_at(estimate(rel) as usize, GATHERED_GROUPS_MAX as usize + 1)
+        let shuffles = |rel: &&PhysicalPlan| match rel.node {
+            PhysicalNode::Aggregate(_) => {
+                Shortcut::ShuffledAggregate.is_taken_at(rel.rows as usize, GATHERED_GROUPS_MAX as usize + 1)
             }
-            _ => matches!(rel.node, Node::Join(..)),
+            _ => matches!(rel.node, PhysicalNode::Join { .. }),
         };
         let is_single_stage = !operators.iter().any(shuffles);
         if !is_single_stage && may_read_confined(top, run) {
@@ -93,17 +98,17 @@ impl<'p> Placement<'p> {
     }
 
     /// The place of a leaf among its scans.
-    pub fn place_of(&self, leaf: &Rel) -> Option<usize> {
-        self.scans.iter().position(|scan| std::ptr::eq(*scan, leaf))
+    pub fn place_of(&self, leaf: &PhysicalPlan) -> Option<usize> {
+        self.scans.iter().position(|scan| scan.id == leaf.id)
     }
 
     /// Whether the leaseholders run this table scan.
-    pub fn reads(&self, table_scan: &Rel) -> bool {
-        self.scans.iter().filter_map(|leaf| table_scan_below(leaf)).any(|(rel, _)| std::ptr::eq(rel, table_scan))
+    pub fn reads(&self, table_scan: &PhysicalPlan) -> bool {
+        self.scans.iter().filter_map(|leaf| table_scan_below(leaf)).any(|(rel, _)| rel.id == table_scan.id)
     }
 
     /// What stands in a logical plan for a leaf that is one of its scans.
-    pub fn table(&self, leaf: &Rel) -> Option<Arc<dyn TableProvider>> {
+    pub fn table(&self, leaf: &PhysicalPlan) -> Option<Arc<dyn TableProvider>> {
         let partitions = Arc::new(ScanExec::new(&self.spec, self.place_of(leaf)?));
         Some(Arc::new(StoredTable::partitioned(table_scan_below(leaf)?.1.clone(), partitions)))
     }
@@ -119,32 +124,32 @@ impl<'p> Placement<'p> {
 }
 
 /// The table scan of a leaf that has only filters and computed columns above it.
-pub(in crate::executor) fn table_scan_below(leaf: &Rel) -> Option<(&Rel, &Scan)> {
+pub(in crate::executor) fn table_scan_below(leaf: &PhysicalPlan) -> Option<(&PhysicalPlan, &Scan)> {
     let rel = pipeline_steps(leaf).last()?;
-    if let Node::Scan(scan) = &rel.node { Some((rel, scan)) } else { None }
+    if let PhysicalNode::Scan(scan) = &rel.node { Some((rel, scan)) } else { None }
 }
 
-fn pipeline_steps(leaf: &Rel) -> impl Iterator<Item = &Rel> {
-    let is_step = |rel: &Rel| matches!(rel.node, Node::Filter(_) | Node::Map(_));
+fn pipeline_steps(leaf: &PhysicalPlan) -> impl Iterator<Item = &PhysicalPlan> {
+    let is_step = |rel: &PhysicalPlan| matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. });
     std::iter::successors(Some(leaf), move |rel| rel.inputs.first().filter(|_| is_step(rel))).take(PIPELINE_STEPS_MAX)
 }
 
-fn pushed_down(operators: &[&Rel], leaf: &Rel) -> &'static str {
+fn pushed_down(operators: &[&PhysicalPlan], leaf: &PhysicalPlan) -> &'static str {
     let lowest = operators.iter().rev().find_map(|rel| match &rel.node {
-        Node::Join(..) => Some("Join"),
-        Node::Aggregate(_) => Some("Partial Aggregate"),
-        Node::Sort(_, needed) if !needed.is_empty() => Some("Top-N Sort"),
+        PhysicalNode::Join { .. } => Some("Join"),
+        PhysicalNode::Aggregate(_) => Some("Partial Aggregate"),
+        PhysicalNode::Sort { wanted: needed, .. } if !needed.is_empty() => Some("Top-N Sort"),
         _ => None,
     });
-    let is_filtered = pipeline_steps(leaf).any(|rel| matches!(rel.node, Node::Filter(_)));
+    let is_filtered = pipeline_steps(leaf).any(|rel| matches!(rel.node, PhysicalNode::Filter { .. }));
     lowest.unwrap_or(if is_filtered { "Filter" } else { "Projection" })
 }
 
 /// Whether the subtree scans a table with a restricted placement. A shuffle would send its rows to third nodes.
-fn may_read_confined(top: &Rel, run: &Execution<'_>) -> bool {
+fn may_read_confined(top: &PhysicalPlan, run: &Execution<'_>) -> bool {
     let mut pending = vec![top];
     while let Some(rel) = pending.pop() {
-        if matches!(&rel.node, Node::Scan(scan) if run.running.catalog.is_confined(&scan.table)) {
+        if matches!(&rel.node, PhysicalNode::Scan(scan) if run.running.catalog.is_confined(&scan.table)) {
             return true;
         }
         pending.extend(&rel.inputs);
@@ -152,7 +157,7 @@ fn may_read_confined(top: &Rel, run: &Execution<'_>) -> bool {
     false
 }
 
-fn can_distribute(top: &Rel, operators: &[&Rel], run: &Execution<'_>) -> bool {
+fn can_distribute(top: &PhysicalPlan, operators: &[&PhysicalPlan], run: &Execution<'_>) -> bool {
     run.running.resources.peers.network.require(Feature::PLANNED_EXCHANGE).is_ok()
         // Keys and constants are computed once, before the query starts.
         && !run.plan.traits.has(Traits::SEES_WRITES)
@@ -161,20 +166,20 @@ fn can_distribute(top: &Rel, operators: &[&Rel], run: &Execution<'_>) -> bool {
         // A failure starts the gateway's own inputs again.
         && !top.traits().has(Traits::EFFECTS)
         && (operators.is_empty() || reads_all(top))
-        && operators.iter().all(|rel| can_send(rel, std::ptr::eq(*rel, top), run))
+        && operators.iter().all(|rel| can_send(rel, rel.id == top.id, run))
 }
 
 /// Whether another node can run a vectorized operator.
-fn can_send(rel: &Rel, is_top: bool, run: &Execution<'_>) -> bool {
+fn can_send(rel: &PhysicalPlan, is_top: bool, run: &Execution<'_>) -> bool {
     let mut nodes = vec![rel];
     let mut is_sendable = match &rel.node {
-        Node::Filter(_) | Node::Map(_) => true,
+        PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => true,
         // An exchange above a sort would lose its order.
-        Node::Sort(..) => is_top,
-        Node::Aggregate(aggregate) => {
+        PhysicalNode::Sort { .. } => is_top,
+        PhysicalNode::Aggregate(aggregate) => {
             aggregate.sets.is_none() && aggregate.calls.iter().all(|(_, call)| has_partial_state(call))
         }
-        Node::Join(..) => {
+        PhysicalNode::Join { .. } => {
             nodes.extend([&rel.inputs[1], rel.inputs[1].unfiltered().1]);
             true
         }
@@ -202,26 +207,26 @@ fn has_partial_state(call: &AggregateCall) -> bool {
 }
 
 /// Whether the gateway alone would read all its leaves to their ends, as a flow does. Below a LIMIT, a join may never come to most of their rows.
-fn reads_all(rel: &Rel) -> bool {
-    matches!(rel.node, Node::Sort(..) | Node::Aggregate(_))
+fn reads_all(rel: &PhysicalPlan) -> bool {
+    matches!(rel.node, PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_))
         || is_drained(rel)
         || (passes_rows_on(rel) && rel.inputs.iter().all(|input| level(|| reads_all(input))))
 }
 
 /// Whether nothing above it stops before its end, as the planner has told the scans whose rows it passes on.
-fn is_drained(rel: &Rel) -> bool {
+fn is_drained(rel: &PhysicalPlan) -> bool {
     match &rel.node {
-        Node::Scan(scan) => scan.access.is_unordered,
+        PhysicalNode::Scan(scan) => scan.access.is_unordered,
         _ => passes_rows_on(rel) && rel.inputs.iter().any(|input| level(|| is_drained(input))),
     }
 }
 
-fn passes_rows_on(rel: &Rel) -> bool {
-    matches!(rel.node, Node::Filter(_) | Node::Map(_) | Node::Join(..))
+fn passes_rows_on(rel: &PhysicalPlan) -> bool {
+    matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } | PhysicalNode::Join { .. })
 }
 
 /// A leaf as its leaseholders would read it, and its keys.
-fn place_scan<'p>(leaf: &'p Rel, partitions: usize, run: &mut Execution<'p>) -> Option<(ScanSpec, Span)> {
+fn place_scan<'p>(leaf: &'p PhysicalPlan, partitions: usize, run: &mut Execution<'p>) -> Option<(ScanSpec, Span)> {
     let (_, scan) = table_scan_below(leaf)?;
     let request = scan::fixed_request(scan, run)
         .filter(|request| request.kind == ReadKind::Snapshot && request.start < request.end)?;

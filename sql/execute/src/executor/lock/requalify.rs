@@ -11,10 +11,10 @@
 //! Source: PostgreSQL's EvalPlanQual. There the unlocked tables of a join keep their old rows, while here they are read again.
 
 use bytes::Bytes;
-use sql_bind::tree::{Access, Columns, Equal, Expr, LockWait, LockedTable, Node, Path, Rel, Scan};
+use sql_bind::tree::{Columns, Expr, LockWait, LockedTable};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_plan::QueryPlan;
+use sql_plan::physical::{Access, Equal, Path, PhysicalNode, PhysicalPlan, Scan};
 use sql_types::Datum;
 use txn::{GetOptions, ReadKind, Timestamp};
 
@@ -26,7 +26,7 @@ use crate::executor::{Execution, Result, aside_async};
 /// See the module.
 pub(super) struct Requalifier<'p> {
     /// The locking operator. Its columns include the keys of its tables.
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     tables: &'p [LockedTable],
     /// The same with SKIP LOCKED, which also skips the rows that have changed since a snapshot.
     if_unchanged: Vec<LockedTable>,
@@ -43,7 +43,7 @@ pub(super) struct Requalifier<'p> {
 }
 
 impl<'p> Requalifier<'p> {
-    pub fn new(rel: &'p Rel, tables: &'p [LockedTable], snapshot: Timestamp) -> Self {
+    pub fn new(rel: &'p PhysicalPlan, tables: &'p [LockedTable], snapshot: Timestamp) -> Self {
         let if_unchanged =
             tables.iter().map(|table| LockedTable { wait: LockWait::SkipLocked, ..table.clone() }).collect();
         Requalifier {
@@ -213,13 +213,13 @@ impl<'p> Requalifier<'p> {
     }
 
     /// Runs a variant of the input at a new snapshot.
-    async fn current_rows(&self, rel: Rel, run: &mut Execution<'p>) -> Result<RowBuffer> {
-        let plan = QueryPlan { rel, outputs: Vec::new(), columns: run.plan.columns.clone(), traits: run.plan.traits };
+    async fn current_rows(&self, rel: PhysicalPlan, run: &mut Execution<'p>) -> Result<RowBuffer> {
+        let plan = run.plan.part(rel, Vec::new(), run.plan.traits);
 
         loop {
             let statement = run.running.transaction.nest_with_snapshot();
             let mut inner = Execution { account: run.account.clone(), ..Execution::new(run.running, &plan) };
-            let mut cursor = Cursor::new(&plan.rel);
+            let mut cursor = Cursor::new(&plan.root);
             let mut rows = RowBuffer::default();
             let error = loop {
                 let found = cursor.next(&mut inner).await;
@@ -231,7 +231,7 @@ impl<'p> Requalifier<'p> {
             };
 
             // Only the session could undo the effects of routines.
-            if !statement.can_rewind() || plan.rel.traits().has_side_effects() {
+            if !statement.can_rewind() || plan.root.traits().has_side_effects() {
                 return Err(error);
             }
             statement.rewind()?;
@@ -259,18 +259,18 @@ async fn values_of(keys: &[Bytes], kind: ReadKind, run: &mut Execution<'_>) -> R
     Ok(aside_async(run.account.as_deref(), read).await?)
 }
 
-fn drop_effectful_conditions(rel: &mut Rel) {
+fn drop_effectful_conditions(rel: &mut PhysicalPlan) {
     rel.inputs.iter_mut().for_each(|input| level(|| drop_effectful_conditions(input)));
-    if let Node::Filter(conditions) = &mut rel.node {
+    if let PhysicalNode::Filter { conditions } = &mut rel.node {
         conditions.retain(|condition| !condition.traits.has_side_effects());
     }
 }
 
 /// Makes each scan of a locked table read only the primary key that `row` has.
-fn restrict(rel: &mut Rel, tables: &[LockedTable], row: &[Datum]) -> Result<()> {
+fn restrict(rel: &mut PhysicalPlan, tables: &[LockedTable], row: &[Datum]) -> Result<()> {
     rel.lookahead_rows = 0;
     rel.inputs.iter_mut().try_for_each(|input| level(|| restrict(input, tables, row)))?;
-    let Node::Scan(scan) = &mut rel.node else { return Ok(()) };
+    let PhysicalNode::Scan(scan) = &mut rel.node else { return Ok(()) };
     let Some(locked) = tables.iter().find(|locked| is_scan_of(scan, locked)) else { return Ok(()) };
 
     let access = Access { paths: Vec::from_iter(path_to_row(scan, locked, row)?), ..Access::default() };

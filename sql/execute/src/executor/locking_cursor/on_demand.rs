@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Columns, LockWait, Node, Rel, Traits};
+use sql_bind::tree::{Columns, LockWait, Traits};
 use sql_plan::QueryPlan;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::{inline_streamed_ctes, is_plain, streams};
 use crate::executor::Result;
@@ -29,13 +30,14 @@ pub async fn execute_locking_on_demand(
 }
 
 fn paced_plan(plan: &QueryPlan, running: &Running, first_rows: usize) -> Option<Arc<QueryPlan>> {
-    let mut rel = plan.rel.clone();
+    let mut rel = plan.root.clone();
     inline_streamed_ctes(&mut rel, &plan.outputs, plan);
 
     let mut locks = 0;
     let with_outputs = rel.clone().filter(plan.outputs.clone());
-    with_outputs
-        .walk_with_subplans(&mut |part| locks += usize::from(matches!(part.node, Node::Lock(..)) && !is_recheck(part)));
+    with_outputs.walk_with_subplans(&plan.subplans, &mut |part| {
+        locks += usize::from(matches!(part.node, PhysicalNode::Lock { .. }) && !is_recheck(part))
+    });
 
     let mut lock = &mut rel;
     loop {
@@ -60,13 +62,13 @@ fn paced_plan(plan: &QueryPlan, running: &Running, first_rows: usize) -> Option<
 
     // Taking a lock is a side effect, and the transaction may write between two fetches.
     let traits = plan.traits | Traits::VOLATILE | Traits::EFFECTS | Traits::SEES_WRITES;
-    Some(Arc::new(QueryPlan { rel, outputs: plan.outputs.clone(), columns: plan.columns.clone(), traits }))
+    Some(Arc::new(plan.part(rel, plan.outputs.clone(), traits)))
 }
 
 /// Whether an operator takes locks, and should leave them to later statements. Other queries lock their rows at once,
 /// which takes fewer round trips and lets the statement run again after a conflict.
-fn may_wait(lock: &Rel) -> bool {
-    let Node::Lock(tables, _) = &lock.node else { return false };
+fn may_wait(lock: &PhysicalPlan) -> bool {
+    let PhysicalNode::Lock { tables, .. } = &lock.node else { return false };
     let avoids_conflicts = tables.iter().all(|table| table.wait == LockWait::SkipLocked);
 
     // A changed row is evaluated again by itself, which would be wrong under a limit.
@@ -74,8 +76,8 @@ fn may_wait(lock: &Rel) -> bool {
     let mut pending = vec![lock];
     while let Some(rel) = pending.pop() {
         match &rel.node {
-            Node::Scan(scan) => unseen.retain(|locked| !is_scan_of(scan, locked)),
-            Node::Limit(..) => {}
+            PhysicalNode::Scan(scan) => unseen.retain(|locked| !is_scan_of(scan, locked)),
+            PhysicalNode::Limit { .. } => {}
             _ => pending.extend(&rel.inputs),
         }
     }
@@ -83,32 +85,34 @@ fn may_wait(lock: &Rel) -> bool {
 }
 
 /// Moves a limit from below a lock to above it, so that it does not count skipped rows.
-fn lift_limit(lock: &mut Rel) {
-    let Node::Lock(_, wanted) = &mut lock.node else { return };
+fn lift_limit(lock: &mut PhysicalPlan) {
+    let PhysicalNode::Lock { wanted, .. } = &mut lock.node else { return };
     let limit = &mut lock.inputs[0];
     match &limit.node {
-        Node::Limit(counts, ties) if ties.is_empty() && counts.iter().all(is_plain) => wanted.clone_from(counts),
+        PhysicalNode::Limit { counts, ties } if ties.is_empty() && counts.iter().all(is_plain) => {
+            wanted.clone_from(counts)
+        }
         _ => return,
     }
     std::mem::swap(&mut lock.node, &mut limit.node);
     limit.is_vectorized = false;
 
     let mut below = &mut limit.inputs[0];
-    while matches!(below.node, Node::Map(_)) {
+    while matches!(below.node, PhysicalNode::Map { .. }) {
         below = &mut below.inputs[0];
     }
-    if let Node::Sort(_, needed) = &mut below.node {
+    if let PhysicalNode::Sort { wanted: needed, .. } = &mut below.node {
         needed.clear();
     }
 }
 
 /// The most rows that a limit or a lock can return, if that is known.
-fn rows_max(rel: &Rel, running: &Running) -> Option<usize> {
+fn rows_max(rel: &PhysicalPlan, running: &Running) -> Option<usize> {
     match &rel.node {
-        Node::Limit(counts, ties) if ties.is_empty() && is_plain(&counts[0]) => {
+        PhysicalNode::Limit { counts, ties } if ties.is_empty() && is_plain(&counts[0]) => {
             counts[0].eval(&running.eval_context()).ok()?.as_i64()?.try_into().ok()
         }
-        Node::Lock(..) if let Node::Scan(scan) = &rel.inputs[0].unfiltered().1.node => {
+        PhysicalNode::Lock { .. } if let PhysicalNode::Scan(scan) = &rel.inputs[0].unfiltered().1.node => {
             scan.access.is_point(&scan.table).then_some(1)
         }
         _ => None,

@@ -5,15 +5,15 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Rel, Scan};
 use sql_context::memory::{Account, PIECE_BYTES};
+use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::pack;
 use sql_types::PgType;
 use txn::KeyValue;
 
 use crate::executor::buffer::KeyMap;
-use crate::executor::scan::{self, Decoders, TableScan};
-use crate::executor::{Execution, Reader, Result, aside, aside_async, identity};
+use crate::executor::scan::{Decoders, TableScan};
+use crate::executor::{Execution, Reader, Result, aside, aside_async};
 
 /// A cache that has reached this size is emptied before the next batch is added.
 const CACHE_BYTES_MAX: usize = 2 * PIECE_BYTES;
@@ -45,7 +45,7 @@ pub(in crate::executor) struct LookupCache<'p> {
 }
 
 impl<'p> LookupCache<'p> {
-    pub(super) fn new(rel: &Rel, scan: &Scan, run: &Execution<'p>) -> Self {
+    pub(super) fn new(rel: &PhysicalPlan, scan: &Scan, run: &Execution<'p>) -> Self {
         let mut follows_settings = scan.membership.is_some();
         scan.access.for_each_expr(&mut |key| {
             follows_settings |= key.ty.base.element().unwrap_or(key.ty.base) == PgType::TimestampTz;
@@ -78,10 +78,10 @@ impl<'p> LookupCache<'p> {
     }
 
     /// The scan for the current row, if its first page was prefetched.
-    pub fn open(rel: &'p Rel, run: &mut Execution<'p>) -> Option<TableScan<'p>> {
+    pub fn open(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> Option<TableScan<'p>> {
         run.follow_settings();
-        let cache = run.lookups.get(&identity(rel))?;
-        let scan = scan::of(rel)?;
+        let cache = run.lookups.get(&rel.id)?;
+        let scan = rel.as_scan()?;
         let position = *cache.positions.get(&Self::key(scan, run)?)?;
 
         // A long scan of the table starts again, so that it can use the column cache.
@@ -93,7 +93,7 @@ impl<'p> LookupCache<'p> {
         let page = aside(run.account.as_deref(), || cache.pages.get(position).cloned())?;
         let rows = TableScan::resume(rel, scan, cache.decoders.clone(), cache.readers[position].clone(), page, run);
 
-        let cache = run.lookups.get_mut(&identity(rel))?;
+        let cache = run.lookups.get_mut(&rel.id)?;
         cache.current = Some(position);
         cache.opened += 1;
         Some(rows)

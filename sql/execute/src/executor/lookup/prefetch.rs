@@ -11,15 +11,16 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Op, Probe, Rel, Scan, Step, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Op, Step, Traits};
 use sql_context::interrupt::guarded;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::stack::level_async;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Scan};
 use sql_types::Datum;
 use txn::LockStrength;
 
 use super::LookupCache;
-use crate::executor::{Execution, Reader, Result, identity, scan};
+use crate::executor::{Execution, Reader, Result, scan};
 
 /// The memory for the predicted rows of one operator.
 const PREDICTED_BYTES_MAX: usize = 4 * PIECE_BYTES;
@@ -86,29 +87,36 @@ impl<'a, 'p> Prefetch<'a, 'p> {
     }
 
     /// Prefetches for one run of `rel` per outer row. With `needs_rows`, returns the rows that it can predict.
-    fn operator<'b>(&'b mut self, rel: &'p Rel, outer: &'b Rows, needs_rows: bool) -> BoxFuture<'b, Result<Rows>> {
+    fn operator<'b>(
+        &'b mut self,
+        rel: &'p PhysicalPlan,
+        outer: &'b Rows,
+        needs_rows: bool,
+    ) -> BoxFuture<'b, Result<Rows>> {
         Box::pin(async move {
             match &rel.node {
                 _ if outer.is_empty() => Ok(Vec::new()),
-                _ if let Some(scan) = scan::of(rel) => self.scan(rel, scan, outer, needs_rows).await,
-                Node::Unit => Ok(outer.clone()),
-                Node::Probe(probe) if self.run.is_hashed(rel) && needs_rows => self.hashed_rows(rel, probe, outer),
-                Node::Probe(probe) if probe.is_indexed && !self.run.is_hashed(rel) => {
+                _ if let Some(scan) = rel.as_scan() => self.scan(rel, scan, outer, needs_rows).await,
+                PhysicalNode::Unit => Ok(outer.clone()),
+                PhysicalNode::Probe(probe) if self.run.is_hashed(rel) && needs_rows => {
+                    self.hashed_rows(rel, probe, outer)
+                }
+                PhysicalNode::Probe(probe) if probe.is_indexed && !self.run.is_hashed(rel) => {
                     self.run.expect_batch(rel, probe, outer.len());
                     level_async(self.operator(&rel.inputs[1], outer, needs_rows)).await
                 }
-                Node::Filter(_) | Node::Map(_) | Node::Join(..) => {
+                PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } | PhysicalNode::Join { .. } => {
                     let needs_input = needs_rows || rel.lookahead_rows > 0;
                     let rows = level_async(self.operator(&rel.inputs[0], outer, needs_input)).await?;
                     if needs_input { self.consume(rel, rows, needs_rows).await } else { Ok(rows) }
                 }
-                Node::Sort(_, needed) => {
+                PhysicalNode::Sort { wanted: needed, .. } => {
                     level_async(self.operator(&rel.inputs[0], outer, needs_rows && needed.is_empty())).await
                 }
-                Node::Limit(..) | Node::Unique(_) | Node::Window(_) => {
+                PhysicalNode::Limit { .. } | PhysicalNode::Unique { .. } | PhysicalNode::Window(_) => {
                     level_async(self.operator(&rel.inputs[0], outer, needs_rows)).await
                 }
-                Node::Aggregate(_) | Node::SetOperation(_) => {
+                PhysicalNode::Aggregate(_) | PhysicalNode::SetOperation(_) => {
                     for input in &rel.inputs {
                         level_async(self.operator(input, outer, false)).await?;
                     }
@@ -120,15 +128,15 @@ impl<'a, 'p> Prefetch<'a, 'p> {
     }
 
     /// The same for a filter, projection or join, given the rows of its first input.
-    pub async fn consume(&mut self, rel: &'p Rel, mut rows: Rows, needs_rows: bool) -> Result<Rows> {
+    pub async fn consume(&mut self, rel: &'p PhysicalPlan, mut rows: Rows, needs_rows: bool) -> Result<Rows> {
         match &rel.node {
-            Node::Filter(conditions) => {
+            PhysicalNode::Filter { conditions } => {
                 for condition in conditions {
                     self.expression(condition, &rows).await?;
                     self.filter(condition, &mut rows);
                 }
             }
-            Node::Map(columns) => {
+            PhysicalNode::Map { values: columns } => {
                 for (_, expr) in columns {
                     self.expression(expr, &rows).await?;
                 }
@@ -138,14 +146,16 @@ impl<'a, 'p> Prefetch<'a, 'p> {
                     *row = row.with(columns.iter().map(|(id, expr)| (*id, value(expr))));
                 }
             }
-            Node::Join(JoinKind::Inner, _) => rows = self.operator(&rel.inputs[1], &rows, needs_rows).await?,
-            Node::Join(JoinKind::Left, _) if needs_rows => {
+            PhysicalNode::Join { kind: JoinKind::Inner, .. } => {
+                rows = self.operator(&rel.inputs[1], &rows, needs_rows).await?
+            }
+            PhysicalNode::Join { kind: JoinKind::Left, .. } if needs_rows => {
                 let padded: Rows = rows.iter().map(|row| row.with_nulls(&rel.inputs[1].columns)).collect();
                 rows = self.operator(&rel.inputs[1], &padded, true).await?;
                 // A row without a match is nobody's parent.
                 rows.extend(padded.into_iter().filter(|row| Arc::strong_count(row) == 1));
             }
-            Node::Join(JoinKind::Left | JoinKind::Semi | JoinKind::Anti, _) => {
+            PhysicalNode::Join { kind: JoinKind::Left | JoinKind::Semi | JoinKind::Anti, .. } => {
                 self.operator(&rel.inputs[1], &rows, false).await?;
             }
             _ => rows.clear(),
@@ -177,7 +187,7 @@ impl<'a, 'p> Prefetch<'a, 'p> {
                     row.load(&mut self.run.row);
                     !self.run.is_answered(subquery)
                 });
-                level_async(self.operator(&subquery.rel, &unanswered, false)).await?;
+                level_async(self.operator(self.run.plan.subplan(subquery), &unanswered, false)).await?;
             }
             Ok(())
         })
@@ -212,12 +222,11 @@ impl<'a, 'p> Prefetch<'a, 'p> {
         }
     }
 
-    async fn scan(&mut self, rel: &'p Rel, scan: &'p Scan, outer: &Rows, needs_rows: bool) -> Result<Rows> {
+    async fn scan(&mut self, rel: &'p PhysicalPlan, scan: &'p Scan, outer: &Rows, needs_rows: bool) -> Result<Rows> {
         if !scan.access.is_lookup() {
             return Ok(Vec::new());
         }
-        let mut cache =
-            self.run.lookups.remove(&identity(rel)).unwrap_or_else(|| LookupCache::new(rel, scan, self.run));
+        let mut cache = self.run.lookups.remove(&rel.id).unwrap_or_else(|| LookupCache::new(rel, scan, self.run));
 
         let mut keyed = Vec::with_capacity(outer.len());
         for row in outer {
@@ -243,7 +252,7 @@ impl<'a, 'p> Prefetch<'a, 'p> {
 
         let mut found = Predicted::default();
         if needs_rows {
-            let (conditions, Rel { columns, .. }) = rel.unfiltered();
+            let (conditions, PhysicalPlan { columns, .. }) = rel.unfiltered();
             let codec = scan::codec_of(scan, |id| columns.contains(id));
             let pages = keyed.iter().flat_map(|(row, key)| cache.page(key).iter().map(move |stored| (row, stored)));
             for (row, stored) in pages {
@@ -254,11 +263,11 @@ impl<'a, 'p> Prefetch<'a, 'p> {
             }
             conditions.iter().for_each(|condition| self.filter(condition, &mut found.rows));
         }
-        self.run.lookups.insert(identity(rel), cache);
+        self.run.lookups.insert(rel.id, cache);
         Ok(found.rows)
     }
 
-    fn hashed_rows(&mut self, rel: &'p Rel, probe: &Probe, outer: &Rows) -> Result<Rows> {
+    fn hashed_rows(&mut self, rel: &'p PhysicalPlan, probe: &Probe, outer: &Rows) -> Result<Rows> {
         let mut found = Predicted::default();
         for row in outer.iter().filter(|_| probe.outer.is_empty() && probe.values.iter().all(is_predictable)) {
             let values: Option<Vec<Datum>> = probe.values.iter().map(|value| self.value(value, row)).collect();

@@ -11,8 +11,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kv_types::keys::prefix_end;
-use sql_bind::tree::Scan;
 use sql_catalog::Table;
+use sql_plan::physical::Scan;
 use txn::KeyValue;
 
 use crate::Running;

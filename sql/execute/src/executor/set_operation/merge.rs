@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Rel, SetOperation, SortKey};
+use sql_bind::tree::SortKey;
+use sql_plan::physical::{PhysicalPlan, SetOperation};
 
 use crate::executor::buffer::put_sort_key;
 use crate::executor::cursor::{Cursor, Opened, Operator};
 use crate::executor::{Execution, Result};
 
-pub(super) fn open<'p>(rel: &'p Rel, set: &'p SetOperation) -> Opened<'p> {
+pub(super) fn open<'p>(rel: &'p PhysicalPlan, set: &'p SetOperation) -> Opened<'p> {
     let inputs = Vec::from_iter(rel.inputs.iter().map(Cursor::new));
     Box::new(Merge { set, consumed: (0..inputs.len()).collect(), inputs, waiting: BTreeSet::new() })
 }

@@ -1,9 +1,10 @@
 //! The keys that a search of an inverted index reads.
 
-use sql_bind::tree::{Bound, Comparison, Path, SearchOperator};
+use sql_bind::tree::Comparison;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::interrupt::guarded;
+use sql_plan::physical::{Bound, Path, SearchOperator};
 use sql_storage::{TermRange, ordered_term};
 use sql_types::Datum;
 

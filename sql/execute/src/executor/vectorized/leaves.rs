@@ -12,9 +12,10 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use sql_bind::tree::{Aggregate, ColumnId, Columns, Node, Rel};
+use sql_bind::tree::{Aggregate, ColumnId, Columns};
 use sql_context::memory::Account;
 use sql_plan::QueryPlan;
+use sql_plan::physical::{NodeId, PhysicalNode, PhysicalPlan};
 use sql_types::Datum;
 use tokio::sync::{mpsc, oneshot};
 
@@ -31,7 +32,7 @@ type Request = (usize, oneshot::Sender<RecordBatch>);
 pub(super) struct Leaves<'p> {
     all: Vec<Leaf<'p>>,
     /// Lent to the execution while a leaf runs.
-    pub key_filters: BTreeMap<usize, Vec<(ColumnId, Arc<KeyFilter>)>>,
+    pub key_filters: BTreeMap<NodeId, Vec<(ColumnId, Arc<KeyFilter>)>>,
     requests: mpsc::UnboundedSender<Request>,
     requested: mpsc::UnboundedReceiver<Request>,
 }
@@ -44,10 +45,10 @@ struct Leaf<'p> {
 }
 
 /// A builder for an operator's columns. Only those of tables are certain to have the scale that their type declares.
-pub(super) fn builder_for(rel: &Rel, plan: &QueryPlan) -> BatchBuilder {
+pub(super) fn builder_for(rel: &PhysicalPlan, plan: &QueryPlan) -> BatchBuilder {
     let mut stored = Columns::new();
     rel.walk(&mut |rel| {
-        if matches!(rel.node, Node::Scan(_)) {
+        if matches!(rel.node, PhysicalNode::Scan(_)) {
             stored.extend(&rel.columns);
         }
     });

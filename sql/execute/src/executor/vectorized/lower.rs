@@ -8,10 +8,10 @@ use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Partitioning};
 use shortcuts::Shortcut;
-use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, Node, Op, Rel, SortKey, Traits};
+use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, Op, SortKey, Traits};
 use sql_error::stack::level;
 use sql_plan::arrow_type::has_exact_order;
-use sql_plan::estimate;
+use sql_plan::physical::{NodeId, PhysicalNode, PhysicalPlan};
 use sql_types::PgType;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -24,7 +24,7 @@ use crate::engine::{KeyFilters, to_datafusion};
 use crate::executor::cursor::{Batches, Cursor};
 use crate::executor::flow::Placement;
 use crate::executor::function::column_name;
-use crate::executor::{Execution, column_scan, identity, scan};
+use crate::executor::{Execution, column_scan};
 
 /// A sort for more rows than these is a whole one, which can spill.
 const TOP_ROWS_MAX: usize = 1 << 16;
@@ -47,13 +47,13 @@ enum Parallelism {
 }
 
 impl Parallelism {
-    fn of(rel: &Rel, Aggregate { keys, calls, .. }: &Aggregate) -> Self {
+    fn of(rel: &PhysicalPlan, Aggregate { keys, calls, .. }: &Aggregate) -> Self {
         let is_computed = |arg: &Expr| arg.as_column().is_none() || !has_exact_order(&arg.ty.base.into());
         let has_work = !keys.is_empty() || calls.iter().flat_map(|(_, call)| &call.args).any(is_computed);
         let is_serial = calls.iter().any(|(_, call)| call.is_distinct || grouping::depends_on_order(call));
-        match estimate(rel) {
+        match rel.rows {
             groups if is_serial || groups > PARTIAL_GROUPS_MAX => Parallelism::Harmful,
-            groups if has_work && groups * PARTIAL_ROWS_MIN <= estimate(&rel.inputs[0]) => Parallelism::Useful,
+            groups if has_work && groups * PARTIAL_ROWS_MIN <= rel.inputs[0].rows => Parallelism::Useful,
             _ => Parallelism::Useless,
         }
     }
@@ -61,7 +61,7 @@ impl Parallelism {
 
 /// An input of a join.
 struct Side<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     keys: &'p [Expr],
     rows: f64,
     is_null_extended: bool,
@@ -75,7 +75,7 @@ pub(super) struct Lowering<'a, 'p> {
     pub workers: Vec<OwnedSemaphorePermit>,
     is_parallel_safe: bool,
     /// The identity of the plan's first operator.
-    top: usize,
+    top: NodeId,
 }
 
 impl<'a, 'p> Lowering<'a, 'p> {
@@ -87,13 +87,13 @@ impl<'a, 'p> Lowering<'a, 'p> {
             key_filters: KeyFilters::default(),
             workers: Vec::new(),
             is_parallel_safe: false,
-            top: 0,
+            top: NodeId::default(),
         }
     }
 
     /// A plan that gives the columns of an operator, in their order.
-    pub fn whole(&mut self, rel: &'p Rel) -> Result<LogicalPlanBuilder> {
-        self.top = identity(rel);
+    pub fn whole(&mut self, rel: &'p PhysicalPlan) -> Result<LogicalPlanBuilder> {
+        self.top = rel.id;
         // Workers keep no order, and the memory of their functions is not counted.
         let joined = outline(rel, self.run.plan).0.into_iter().filter_map(|operator| operator.inputs.get(1));
         let mut conditions = joined.flat_map(|right| [right, right.unfiltered().1]);
@@ -103,22 +103,24 @@ impl<'a, 'p> Lowering<'a, 'p> {
 
     /// The same for several nodes, with the leaves that the gateway reads. The placement learns of its functions; it fails if one of them
     /// does not travel.
-    pub fn over_nodes(mut self, rel: &'p Rel, placement: &'a mut Placement<'p>) -> Result<(LogicalPlan, Leaves<'p>)> {
-        self.top = identity(rel);
+    pub fn over_nodes(
+        mut self,
+        rel: &'p PhysicalPlan,
+        placement: &'a mut Placement<'p>,
+    ) -> Result<(LogicalPlan, Leaves<'p>)> {
+        self.top = rel.id;
         self.expressions.placement = Some(placement);
         Ok((self.lower(rel, Parallelism::Useless)?.build()?, self.leaves))
     }
 
-    fn is_leaf(&self, rel: &Rel) -> bool {
+    fn is_leaf(&self, rel: &PhysicalPlan) -> bool {
         let plan = self.run.plan;
-        let is_local_projection = || {
-            self.expressions.placement.is_none() && !std::ptr::eq(source_of(rel, plan), rel) && is_columnar(rel, plan)
-        };
-        (identity(rel) != self.top && self.run.is_batch_source(rel))
-            || !(gives_batches(rel, plan) || is_local_projection())
+        let is_local_projection =
+            || self.expressions.placement.is_none() && source_of(rel, plan).id != rel.id && is_columnar(rel, plan);
+        (rel.id != self.top && self.run.is_batch_source(rel)) || !(gives_batches(rel, plan) || is_local_projection())
     }
 
-    fn lower(&mut self, rel: &'p Rel, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
+    fn lower(&mut self, rel: &'p PhysicalPlan, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
         if let Some(table) = self.expressions.placement.as_ref().and_then(|placement| placement.table(rel)) {
             return LogicalPlanBuilder::scan(self.expressions.new_name(), provider_as_source(table), None);
         }
@@ -129,33 +131,33 @@ impl<'a, 'p> Lowering<'a, 'p> {
 
         let mut below = |parallelism| level(|| self.lower(&rel.inputs[0], parallelism));
         let lowered = match &rel.node {
-            Node::Filter(conditions) => {
+            PhysicalNode::Filter { conditions } => {
                 let input = below(parallelism)?;
                 let condition = self.expressions.lower(&Expr::connect(Op::And, conditions.clone()), input.schema())?;
                 input.filter(condition)?
             }
-            Node::Map(list) => {
+            PhysicalNode::Map { values: list } => {
                 let input = below(parallelism)?;
                 let computed = list.iter().map(|(id, expr)| Ok((*id, self.expressions.lower(expr, input.schema())?)));
                 let computed = computed.collect::<Result<_>>()?;
                 with_columns(input, computed)?
             }
-            Node::Sort(keys, needed) => {
+            PhysicalNode::Sort { keys, wanted: needed } => {
                 let input = below(Parallelism::Useless)?;
                 self.sort(input, keys, needed)?
             }
-            Node::Aggregate(aggregate) => self.aggregate(rel, aggregate)?,
-            Node::Join(kind, _) => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
+            PhysicalNode::Aggregate(aggregate) => self.aggregate(rel, aggregate)?,
+            PhysicalNode::Join { kind, .. } => self.join(rel, *kind, parallelism.max(Parallelism::Useful))?,
             _ => unreachable!("no other operator gives batches"),
         };
         lowered.project(rel.columns.iter().copied().map(column))
     }
 
     /// Takes workers for the rows of a leaf, if it is a large scan and the node has at least two to spare. Returns how many.
-    fn take_workers(&mut self, rel: &Rel) -> Option<usize> {
+    fn take_workers(&mut self, rel: &PhysicalPlan) -> Option<usize> {
         let spare = &self.run.running.resources.workers;
         // The scan needs as many of its own.
-        let count = column_scan::workers_wanted(rel, scan::of(rel)?, self.run)?.min(spare.available_permits() / 2);
+        let count = column_scan::workers_wanted(rel, rel.as_scan()?, self.run)?.min(spare.available_permits() / 2);
         if count < 2 || !self.is_parallel_safe {
             return None;
         }
@@ -174,7 +176,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
         LogicalPlanBuilder::scan(self.expressions.new_name(), provider_as_source(Arc::new(table)), None)
     }
 
-    fn aggregate(&mut self, rel: &'p Rel, aggregate: &'p Aggregate) -> Result<LogicalPlanBuilder> {
+    fn aggregate(&mut self, rel: &'p PhysicalPlan, aggregate: &'p Aggregate) -> Result<LogicalPlanBuilder> {
         let mut values = Vec::from_iter(aggregate.calls.iter().map(|(_, call)| grouping::argument(call)));
         let input = if needs_rows(rel, self.run.plan) {
             let mut ids = rel.inputs[0].columns.clone();
@@ -221,10 +223,10 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     /// DataFusion builds its hash table of the left side, which should be the smaller one.
-    fn join(&mut self, rel: &'p Rel, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
+    fn join(&mut self, rel: &'p PhysicalPlan, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
         let (conditions, probed) = rel.inputs[1].unfiltered();
-        let Node::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
-        let side = |rel, keys, is_null_extended| Side { rel, keys, rows: estimate(rel), is_null_extended };
+        let PhysicalNode::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
+        let side = |rel, keys, is_null_extended| Side { rel, keys, rows: rel.rows, is_null_extended };
         let left = side(&rel.inputs[0], &probe.values[..], false);
         let right = side(&probed.inputs[0], &probe.keys[..], kind == JoinKind::Left);
         let kind = match kind {
@@ -296,7 +298,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
             }
             if let Some((scan, id)) = filtered {
                 let filter = self.key_filters.add(names[0][index].name.clone());
-                self.leaves.key_filters.entry(identity(scan)).or_default().push((id, filter));
+                self.leaves.key_filters.entry(scan.id).or_default().push((id, filter));
             }
         }
 
@@ -307,18 +309,18 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     /// The scan that gives a column, and its ID there, if dropping the scan's rows by that column only drops the same from `rel`.
-    fn scan_of(&self, mut rel: &'p Rel, mut id: ColumnId) -> Option<(&'p Rel, ColumnId)> {
-        while scan::of(rel).is_none() {
+    fn scan_of(&self, mut rel: &'p PhysicalPlan, mut id: ColumnId) -> Option<(&'p PhysicalPlan, ColumnId)> {
+        while rel.as_scan().is_none() {
             rel = match &rel.node {
                 _ if self.is_leaf(rel) || needs_rows(rel, self.run.plan) => return None,
-                Node::Map(list) if let Some((_, expr)) = list.iter().find(|(own, _)| *own == id) => {
+                PhysicalNode::Map { values: list } if let Some((_, expr)) = list.iter().find(|(own, _)| *own == id) => {
                     id = expr.as_column()?;
                     &rel.inputs[0]
                 }
-                Node::Filter(_) | Node::Map(_) => &rel.inputs[0],
-                Node::Aggregate(aggregate) if aggregate.keys.contains(&id) => &rel.inputs[0],
-                Node::Join(..) if rel.inputs[0].columns.contains(&id) => &rel.inputs[0],
-                Node::Join(JoinKind::Inner, _) => &rel.inputs[1].unfiltered().1.inputs[0],
+                PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => &rel.inputs[0],
+                PhysicalNode::Aggregate(aggregate) if aggregate.keys.contains(&id) => &rel.inputs[0],
+                PhysicalNode::Join { .. } if rel.inputs[0].columns.contains(&id) => &rel.inputs[0],
+                PhysicalNode::Join { kind: JoinKind::Inner, .. } => &rel.inputs[1].unfiltered().1.inputs[0],
                 _ => return None,
             };
         }

@@ -8,18 +8,18 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use sql_bind::tree::{Rel, Scan};
 use sql_context::apart::Items;
 use sql_error::SqlError;
+use sql_plan::physical::{PhysicalPlan, Scan};
 use txn::{ScanRequest, Span};
 
 use super::lower::Lowering;
 use crate::columns::{BatchBuilder, copy_batch, load_datum};
 use crate::counting::count_scan;
 use crate::executor::column_scan::{Assignment, ColumnScan};
-use crate::executor::cursor::{self, Batches, Opened, Operator};
+use crate::executor::cursor::{Batches, Opened, Operator};
 use crate::executor::flow::{self, Failure, Outcome, Placement};
-use crate::executor::{Execution, Result, aside, aside_async, identity, scan};
+use crate::executor::{Execution, Result, aside, aside_async};
 
 /// The most pages in a round of an ordered scan, and their growth from one round to the next.
 const ROUND_PAGES_MAX: u32 = 64;
@@ -31,25 +31,33 @@ const CONFLICTS_MAX: usize = 4;
 /// Covers the largest page of a column scan.
 const CONFLICT_READ_BYTES: u64 = 2 << 20;
 
-pub(in crate::executor) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+/// `None` if the operator must run at the gateway after all.
+pub(in crate::executor) async fn open<'p>(
+    rel: &'p PhysicalPlan,
+    run: &mut Execution<'p>,
+) -> Result<Option<Opened<'p>>> {
     run.scale_up().await;
     let placement = run.physical.placement(rel).cloned();
     let placement = placement.ok_or_else(|| SqlError::internal("a distributed operator has no placement"))?;
 
     let mut exchange = Exchange { rel, batches: None, batch: None, at: 0, rounds: None, local: None };
-    if let Some((rest, scan)) = placement.ordered_span.clone().zip(scan::of(rel)) {
+    if let Some((rest, scan)) = placement.ordered_span.clone().zip(rel.as_scan()) {
         count_scan(run.running, scan, 1, 0);
         exchange.rounds = Some(Rounds { placement, scan, rest, pages: 1 });
     } else if let Some(outcome) = execute(rel, &placement, run).await? {
         exchange.batches = Some(outcome.batches);
     } else {
-        return cursor::open_vectorized(rel, run).await;
+        return Ok(None);
     }
-    Ok(Box::new(exchange))
+    Ok(Some(Box::new(exchange)))
 }
 
 /// Runs the flows to their end. `None` if the gateway has to do their work.
-async fn execute<'p>(rel: &'p Rel, placement: &Placement<'p>, run: &mut Execution<'p>) -> Result<Option<Outcome>> {
+async fn execute<'p>(
+    rel: &'p PhysicalPlan,
+    placement: &Placement<'p>,
+    run: &mut Execution<'p>,
+) -> Result<Option<Outcome>> {
     let (running, account) = (run.running, run.account.clone());
     let mut conflicts = 0;
     let reason = loop {
@@ -78,13 +86,13 @@ async fn execute<'p>(rel: &'p Rel, placement: &Placement<'p>, run: &mut Executio
     };
 
     tracing::debug!(reason, "a distributed plan falls back to its gateway");
-    run.flow_failures.insert(identity(rel), reason);
+    run.flow_failures.insert(rel.id, reason);
     Ok(None)
 }
 
 /// The outer error is the statement's: it comes from the transaction, or from an input that the gateway reads.
 async fn attempt<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     mut placement: Placement<'p>,
     run: &mut Execution<'p>,
 ) -> Result<Result<Outcome, Failure>> {
@@ -124,22 +132,22 @@ fn count_reads(outcome: &Outcome, placement: &Placement<'_>, run: &Execution<'_>
 }
 
 /// For EXPLAIN ANALYZE.
-fn count(Outcome { reports, .. }: &Outcome, top: &Rel, scans: &[&Rel], run: &mut Execution<'_>) {
+fn count(Outcome { reports, .. }: &Outcome, top: &PhysicalPlan, scans: &[&PhysicalPlan], run: &mut Execution<'_>) {
     let Some(statistics) = &mut run.statistics else { return };
-    let whole = statistics.entry(identity(top)).or_default();
+    let whole = statistics.entry(top.id).or_default();
     whole.nodes = whole.nodes.max(reports.len());
     whole.bytes_exchanged += reports.iter().map(|report| report.bytes_received).sum::<u64>();
 
     for (place, leaf) in scans.iter().enumerate() {
         let of_nodes = || reports.iter().filter_map(|report| report.scans.get(place));
         // The top is counted by its cursor.
-        if identity(leaf) != identity(top) {
+        if leaf.id != top.id {
             let rows = of_nodes().map(|report| report.rows_given as usize).sum();
-            statistics.entry(identity(leaf)).or_default().count(true, rows, Duration::ZERO);
+            statistics.entry(leaf.id).or_default().count(true, rows, Duration::ZERO);
         }
 
         let Some((table_scan, _)) = flow::table_scan_below(leaf) else { continue };
-        let read = statistics.entry(identity(table_scan)).or_default();
+        let read = statistics.entry(table_scan.id).or_default();
         read.rows_read += of_nodes().map(|report| report.rows_read).sum::<u64>();
         read.rows_cached += of_nodes().map(|report| report.rows_cached).sum::<u64>();
         read.remote_flows += reports.len() - 1;
@@ -156,7 +164,7 @@ struct Rounds<'p> {
 }
 
 struct Exchange<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     /// The result of the flows, which other threads have allocated.
     batches: Option<Items<RecordBatch>>,
     /// The batch at hand, and how many of its rows are passed.

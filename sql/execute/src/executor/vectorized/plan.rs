@@ -4,9 +4,9 @@ use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use sql_bind::tree::Rel;
 use sql_context::apart::Items;
 use sql_context::memory::Account;
+use sql_plan::physical::PhysicalPlan;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::leaves::{Leaves, pass};
@@ -14,7 +14,7 @@ use super::lower::Lowering;
 use crate::columns::BatchBuilder;
 use crate::engine::{Threads, from_datafusion};
 use crate::executor::cursor::Batches;
-use crate::executor::{Execution, Result, aside, identity};
+use crate::executor::{Execution, Result, aside};
 
 pub(super) struct RunningPlan<'p> {
     batches: Items<RecordBatch>,
@@ -25,7 +25,7 @@ pub(super) struct RunningPlan<'p> {
 
 impl<'p> RunningPlan<'p> {
     pub async fn start(
-        rel: &'p Rel,
+        rel: &'p PhysicalPlan,
         run: &mut Execution<'p>,
         lower: impl FnOnce(&mut Lowering<'_, 'p>) -> datafusion::error::Result<LogicalPlanBuilder>,
     ) -> Result<Self> {
@@ -38,8 +38,7 @@ impl<'p> RunningPlan<'p> {
         let resources = &run.running.resources;
         let threads = (!workers.is_empty()).then(|| Threads { apart: run.running.apart(), levels: run.running.levels });
         if let Some(statistics) = run.statistics.as_mut().filter(|_| threads.is_some()) {
-            statistics.entry(identity(rel)).or_default().workers =
-                workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
+            statistics.entry(rel.id).or_default().workers = workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
         }
 
         let account = run

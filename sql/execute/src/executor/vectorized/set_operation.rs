@@ -8,8 +8,9 @@ use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::Int64Type;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Rel, SetKind, SetOperation};
+use sql_bind::tree::{ColumnId, SetKind};
 use sql_error::SqlError;
+use sql_plan::physical::{PhysicalPlan, SetOperation};
 use sql_types::PgType;
 
 use super::expressions::column;
@@ -23,7 +24,7 @@ use crate::executor::function::column_name;
 use crate::executor::{Execution, Result};
 
 pub(super) async fn open<'p>(
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     set: &'p SetOperation,
     run: &mut Execution<'p>,
 ) -> Result<Box<dyn Batches<'p> + 'p>> {
@@ -55,7 +56,7 @@ pub(super) async fn open<'p>(
 
 /// The columns `ids` of each input in turn. If the builder has one more column, it gets the input's number.
 struct Concatenation<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     set: &'p SetOperation,
     ids: &'p [ColumnId],
     place: usize,

@@ -12,10 +12,11 @@ use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::cmp::distinct;
 use arrow::datatypes::DataType;
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Rel, Window};
+use sql_bind::tree::{ColumnId, Window};
 use sql_context::interrupt;
 use sql_error::SqlError;
 use sql_plan::arrow_type::has_exact_equality;
+use sql_plan::physical::PhysicalPlan;
 use sql_types::Datum;
 
 use super::leaves::builder_for;
@@ -27,7 +28,7 @@ use crate::executor::{Execution, Result, is_row_error};
 use crate::spill::{BatchFile, SpilledBatch};
 
 pub(super) struct Windows<'p> {
-    rel: &'p Rel,
+    rel: &'p PhysicalPlan,
     evaluator: Evaluator<'p>,
     input: Input<'p>,
     /// The columns that the evaluator reads, with their places in the input.
@@ -40,7 +41,7 @@ pub(super) struct Windows<'p> {
 }
 
 impl<'p> Windows<'p> {
-    pub async fn new(rel: &'p Rel, window: &'p Window, run: &mut Execution<'p>) -> Result<Self> {
+    pub async fn new(rel: &'p PhysicalPlan, window: &'p Window, run: &mut Execution<'p>) -> Result<Self> {
         let evaluator = Evaluator::new(window, run).await?;
         let used = evaluator.input_columns();
         let arguments = rel.inputs[0].columns.iter().copied().zip(0..).filter(|(id, _)| used.contains(id)).collect();

@@ -19,18 +19,18 @@ pub(super) fn require_execute(plan: &Plan, roles: &EnabledRoles) -> Result<(), S
         Plan::Empty | Plan::Utility => return Ok(()),
     };
 
-    let mut roots = vec![&query.rel];
+    let mut roots = vec![&query.root];
     for output in &query.outputs {
         output.walk(&mut |part| {
             if let Op::Subquery(subquery) = &part.op {
-                roots.push(&subquery.rel);
+                roots.push(query.subplan(subquery));
             }
         });
     }
 
     let mut expressions = Vec::from_iter(&query.outputs);
     for root in roots {
-        root.walk_with_subplans(&mut |rel| rel.node.for_each_expr(|expr| expressions.push(expr)));
+        root.walk_with_subplans(&query.subplans, &mut |rel| rel.node.for_each_expr(|expr| expressions.push(expr)));
     }
     expressions.into_iter().try_for_each(|expr| check(expr, roles))
 }

@@ -11,28 +11,29 @@ use std::collections::VecDeque;
 
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Node, Rel, SetKind, Traits};
+use sql_bind::tree::{ColumnId, SetKind, Traits};
 use sql_error::SqlError;
+use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 use sql_types::{Datum, row_bytes};
 
-use super::{Batches, Cursor, Opened, Operator, State};
+use crate::executor::cursor::{Batches, Cursor, Opened, Operator};
 use crate::executor::mode::LARGE_ROWS;
-use crate::executor::{Execution, Result, identity, is_row_error, vectorized};
+use crate::executor::{Execution, Result, is_row_error, vectorized};
 
 /// Wide rows fill the buffer sooner.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Whether a row operator has a vectorized form, and may read its inputs ahead.
-pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
-    if !rel.is_vectorized || !run.vectorizes || run.physical.streamed.contains(&identity(rel)) {
+pub(super) fn applies(rel: &PhysicalPlan, run: &Execution<'_>) -> bool {
+    if !rel.is_vectorized || !run.vectorizes || run.physical.streamed.contains(&rel.id) {
         return false;
     }
     let may_read_ahead = match &rel.node {
         // Index lookups cost more than the operator above them, which can spill by itself.
-        Node::Sort(..) | Node::Aggregate(_) => {
+        PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_) => {
             buffered_input(&rel.inputs[0]).is_some_and(|input| !is_lookup_join(input))
         }
-        Node::SetOperation(set) if set.kind == SetKind::Union => false,
+        PhysicalNode::SetOperation(set) if set.kind == SetKind::Union => false,
         _ => !run.plan.traits.has(Traits::EFFECTS) && run.running.routines.is_none(),
     };
     may_read_ahead
@@ -42,50 +43,50 @@ pub(super) fn applies(rel: &Rel, run: &Execution<'_>) -> bool {
 }
 
 /// System tables have no batches and few rows, so reading them ahead would only copy them once more for each operator.
-fn sorts_or_joins_catalog(top: &Rel) -> bool {
+fn sorts_or_joins_catalog(top: &PhysicalPlan) -> bool {
     let (mut has_system, mut has_other) = (false, false);
     top.walk(&mut |rel| match rel.node {
-        Node::System(..) => has_system = true,
-        Node::Functions(..) => {}
+        PhysicalNode::System { .. } => has_system = true,
+        PhysicalNode::Functions { .. } => {}
         _ => has_other |= rel.inputs.is_empty(),
     });
-    has_system && !has_other && matches!(top.node, Node::Sort(..) | Node::Join(..))
+    has_system && !has_other && matches!(top.node, PhysicalNode::Sort { .. } | PhysicalNode::Join { .. })
 }
 
-pub(super) async fn open<'p>(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Opened<'p>> {
+pub(super) async fn open<'p>(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     for input in rel.inputs.iter().filter_map(buffered_input) {
         let buffered = Buffered::fill(input, run).await?;
         let (rows, is_full, has_failed) = (buffered.rows, buffered.is_full, buffered.error.is_some());
-        run.started.insert(identity(input), Box::new(buffered));
+        run.started.insert(input.id, Box::new(buffered));
 
         if is_full {
             if let Some(statistics) = &mut run.statistics {
-                statistics.entry(identity(rel)).or_default().overflowed_after = Some(rows);
+                statistics.entry(rel.id).or_default().overflowed_after = Some(rows);
             }
             run.scale_up().await;
             return Box::pin(vectorized::open(rel, run)).await;
         }
         // The operator may never start its next input.
-        if has_failed || (rows == 0 && matches!(rel.node, Node::Join(..))) {
+        if has_failed || (rows == 0 && matches!(rel.node, PhysicalNode::Join { .. })) {
             break;
         }
     }
     super::open_rows(rel, run).await
 }
 
-fn is_lookup_join(rel: &Rel) -> bool {
-    matches!(rel.node, Node::Join(..)) && !rel.is_vectorized && rel.lookahead_rows > 0
+fn is_lookup_join(rel: &PhysicalPlan) -> bool {
+    matches!(rel.node, PhysicalNode::Join { .. }) && !rel.is_vectorized && rel.lookahead_rows > 0
 }
 
 /// The operator whose rows tell the size of an input. None for an index lookup, which adapts by itself.
-fn buffered_input(input: &Rel) -> Option<&Rel> {
+fn buffered_input(input: &PhysicalPlan) -> Option<&PhysicalPlan> {
     let unfiltered = input.unfiltered().1;
     let mut rel = match &unfiltered.node {
-        Node::Probe(probe) if probe.is_indexed || !probe.outer.is_empty() => return None,
-        Node::Probe(_) => &unfiltered.inputs[0],
+        PhysicalNode::Probe(probe) if probe.is_indexed || !probe.outer.is_empty() => return None,
+        PhysicalNode::Probe(_) => &unfiltered.inputs[0],
         _ => input,
     };
-    while matches!(rel.node, Node::Map(_)) {
+    while matches!(rel.node, PhysicalNode::Map { .. }) {
         rel = &rel.inputs[0];
     }
     Some(rel)
@@ -104,7 +105,7 @@ struct Buffered<'p> {
 }
 
 impl<'p> Buffered<'p> {
-    async fn fill(rel: &'p Rel, run: &mut Execution<'p>) -> Result<Self> {
+    async fn fill(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> Result<Self> {
         let mut input = Cursor::new(rel);
         let mut values = Vec::new();
         let (mut rows, mut bytes, mut error) = (0, 0, None);
@@ -113,10 +114,7 @@ impl<'p> Buffered<'p> {
             |rows, bytes| Shortcut::OperatorOverflow.is_taken_at(rows, LARGE_ROWS) || bytes >= BUFFER_BYTES_MAX;
         while !is_full(rows, bytes) && error.is_none() {
             // A short scan knows its size from its first page, which saves copying its rows.
-            if let State::Open(operator) = &input.state
-                && operator
-                    .rows_left_max()
-                    .is_some_and(|left| rows + left < Shortcut::OperatorOverflow.threshold(LARGE_ROWS))
+            if input.rows_left_max().is_some_and(|left| rows + left < Shortcut::OperatorOverflow.threshold(LARGE_ROWS))
             {
                 break;
             }
@@ -134,7 +132,7 @@ impl<'p> Buffered<'p> {
 
         // The cursor that takes over counts these rows.
         if let Some(statistics) = &mut run.statistics {
-            statistics.entry(identity(rel)).or_default().uncount(rows);
+            statistics.entry(rel.id).or_default().uncount(rows);
         }
         let rest = input.into_operator().filter(|_| error.is_none());
         Ok(Buffered { ids: &rel.columns, rows, values: values.into(), is_full: is_full(rows, bytes), error, rest })
