@@ -120,6 +120,12 @@ shortcuts! {
     OptimizerBypass = "optimizer-bypass",
     /// An outer join whose padded rows are rejected becomes an inner join.
     OuterJoinReduction = "outer-join-reduction",
+    /// Expressions are simplified before they are planned.
+    Simplification = "simplification",
+    /// A left join that neither adds rows nor provides a used column is removed.
+    JoinRemoval = "join-removal",
+    /// A bound on a row number ends the input of its window.
+    WindowRunCondition = "window-run-condition",
     /// Limits move into sorts, scans and joins.
     LimitPushdown = "limit-pushdown",
     /// An expensive join is ordered by dynamic programming.
