@@ -138,6 +138,12 @@ shortcuts! {
     IndexUnion = "index-union",
     /// The order of an index replaces a sort.
     IndexOrder = "index-order",
+    /// Unique keys, constants and equalities make sort keys and DISTINCT unnecessary.
+    KeyDependencies = "key-dependencies",
+    /// Input that is ordered by a prefix of the sort keys is sorted one run at a time.
+    IncrementalSort = "incremental-sort",
+    /// Input that is ordered by the grouping keys is aggregated one group at a time.
+    StreamingAggregate = "streaming-aggregate",
     /// A scan takes its columns from index entries.
     IndexOnlyScan = "index-only-scan",
     /// `min` and `max` read one end of an index.
