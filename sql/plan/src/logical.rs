@@ -1,7 +1,7 @@
-//! Bound queries as DataFusion logical plans, and back.
+//! Bound queries as DataFusion logical plans.
 //!
 //! ```text
-//!   bound Rel ─ lower ─▶ LogicalPlan ─ rules ─▶ LogicalPlan ─ lift ─▶ Rel
+//!   bound Rel ─ normalize, lower ─▶ LogicalPlan ─ rules ─▶ LogicalPlan ─ open ─▶ a LogicalNode at a time
 //! ```
 //!
 //! A node or expression is DataFusion's own where it means the same as in PostgreSQL. Other nodes are [`Operator`] extensions, and
@@ -21,14 +21,18 @@ mod inline;
 mod lift;
 mod lower;
 mod native;
+mod node;
+mod normalize;
+mod open;
 mod operator;
 mod table;
 
 pub(crate) use context::{Context, Scope};
 pub(crate) use expression::with_type;
 pub(crate) use function::{has_subquery, tested_value};
-pub(crate) use inline::inline_ctes;
 pub(crate) use lower::{Features, filter, lower, native_join};
 pub use native::{is_native, native};
+pub(crate) use node::LogicalNode;
+pub(crate) use normalize::normalize;
 pub(crate) use operator::{Operator, Output};
 pub use table::StoredTable;

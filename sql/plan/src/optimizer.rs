@@ -15,13 +15,13 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerContext, OptimizerRule};
 use sql_bind::tree::{Expr, Node, Rel, Traits};
 
-use crate::logical::{Context, lower};
+use crate::logical::{Context, Output, lower};
 
 pub use trace::explain_logical;
 
-pub(crate) type Rule = Arc<dyn OptimizerRule + Send + Sync>;
+type Rule = Arc<dyn OptimizerRule + Send + Sync>;
 
-/// The rules are ordered so that one pass suffices. DataFusion's must not run again on what ours produce.
+/// The rules are ordered so that one pass suffices.
 static OPTIONS: LazyLock<Arc<ConfigOptions>> = LazyLock::new(|| {
     let mut options = ConfigOptions::default();
     options.optimizer.max_passes = 1;
@@ -44,21 +44,12 @@ pub(crate) fn is_simple(rel: &Rel, outputs: &[Expr]) -> bool {
         || (source.inputs.is_empty() && !matches!(source.node, Node::Cte(..)) && !has_subquery())
 }
 
-/// Lowers a query, and applies DataFusion's rules followed by `own_rules`.
-pub(crate) fn optimize(
-    context: &Arc<Context>,
-    rel: Rel,
-    outputs: Vec<Expr>,
-    own_rules: Vec<Rule>,
-) -> Result<LogicalPlan> {
+/// Lowers a normalized query, and applies the rules. Returns the plan and its outputs.
+pub(crate) fn optimize(context: &Arc<Context>, rel: Rel, outputs: Vec<Expr>) -> Result<(LogicalPlan, Vec<Expr>)> {
     let (plan, features) = lower(context, rel, outputs)?;
-    let mut rules = builtin::rules(context, features);
-    rules.extend(own_rules);
-
     let config = OptimizerContext::new_with_config_options(OPTIONS.clone()).without_query_execution_start_time();
-    Optimizer::with_rules(rules).optimize(plan, &config, |plan, rule| {
-        if rule.name() == builtin::LAST_RULE {
-            trace::record(plan);
-        }
-    })
+    let plan = Optimizer::with_rules(builtin::rules(context, features)).optimize(plan, &config, |_, _| {})?;
+
+    trace::record(&plan);
+    Output::take(plan)
 }

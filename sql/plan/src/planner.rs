@@ -8,11 +8,11 @@ use sql_bind::ColumnInfo;
 use sql_bind::tree::{ColumnId, Cte, Expr, Node, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
-use crate::logical::{Context, Output, inline_ctes};
+use crate::logical::{Context, normalize};
 use crate::optimizer::{is_simple, optimize};
 use crate::physical::convert::Converter;
 use crate::physical::{self, PhysicalPlan, Subplans, Usage};
-use crate::rules::{self, Query, TreeRule};
+use crate::rules::{self, Query};
 
 /// A planned query.
 #[derive(Debug)]
@@ -51,8 +51,8 @@ impl QueryPlan {
     }
 
     fn plan(mut rel: Rel, mut outputs: Vec<Expr>, columns: Vec<ColumnInfo>, locks_rows: bool) -> Arc<QueryPlan> {
-        inline_ctes(&mut rel, &mut outputs, &columns);
         let planner = Arc::new(Planner { context: Context::new(columns), planned: Mutex::default() });
+        normalize(&mut rel, &mut outputs, &planner.context);
         let usage = Usage { locks_rows, ..Usage::default() };
         let mut query = Query { rel, outputs, context: &planner.context, usage };
 
@@ -96,15 +96,13 @@ impl Planner {
         // The partitions that a WHERE clause directly excludes need not be optimized.
         rules::prune_partitions(&mut query);
 
-        let planner = self.clone();
-        let mut own = vec![TreeRule::of("plan_subqueries", &query, move |query| planner.plan_subqueries(query))];
-        own.extend(rules::for_optimizer(&query));
-
         let Query { rel, outputs, context, usage } = query;
-        let optimized = optimize(context, rel, outputs, own).and_then(Output::take);
-        let lifted =
-            optimized.and_then(|(outputs, input)| Ok(Query { rel: context.lift(input)?, outputs, context, usage }));
-        lifted.expect("a bound query can be optimized")
+        let lifted = optimize(context, rel, outputs)
+            .and_then(|(plan, outputs)| Ok(Query { rel: context.lift(plan)?, outputs, context, usage }));
+        let mut query = lifted.expect("a bound query can be optimized");
+        self.plan_subqueries(&mut query);
+        rules::apply_directly(&mut query);
+        query
     }
 
     fn planned(&self) -> MutexGuard<'_, Planned> {

@@ -1,28 +1,30 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Node, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Op, Rel, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
+
+use super::node::LogicalNode;
 
 /// Removes the conditions that may be applied to the only input of `node` instead. `defined` gives the columns of that input.
 ///
 /// REQUIRES: no condition is volatile, and `node` is not a lock directly above a limit.
-pub(crate) fn take_passing(node: &Node, defined: impl Fn() -> Columns, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+pub(crate) fn take_passing(node: &LogicalNode, defined: impl Fn() -> Columns, conditions: &mut Vec<Expr>) -> Vec<Expr> {
     let mut only_on = |keys: &[ColumnId]| take(conditions, |condition| !condition.uses(|id| !keys.contains(&id)));
     match node {
-        Node::Aggregate(aggregate) if aggregate.sets.is_none() && !aggregate.keys.is_empty() => {
+        LogicalNode::Aggregate(aggregate) if aggregate.sets.is_none() && !aggregate.keys.is_empty() => {
             only_on(&aggregate.keys)
         }
-        Node::Window(window) => only_on(&window.partition),
-        Node::Unique(keys) => only_on(keys),
-        Node::Sort(..) | Node::Filter(_) => std::mem::take(conditions),
-        Node::Barrier => {
+        LogicalNode::Window(window) => only_on(&window.partition),
+        LogicalNode::Unique { keys } => only_on(keys),
+        LogicalNode::Sort { .. } | LogicalNode::Filter { .. } => std::mem::take(conditions),
+        LogicalNode::Barrier => {
             let defined = defined();
             take(conditions, |condition| is_leakproof(condition, &defined))
         }
         // Conditions on outer columns stay above, so that the rows are read and locked once.
-        Node::Lock(..) => only_on(&Vec::from_iter(defined())),
-        Node::Map(list) => {
+        LogicalNode::Lock { .. } => only_on(&Vec::from_iter(defined())),
+        LogicalNode::Map { values: list } => {
             let computed = |id| list.iter().find(|(own, _)| *own == id);
             rename(conditions, |id| computed(id)?.1.as_column());
             take(conditions, |condition| !condition.uses(|id| computed(id).is_some()))

@@ -2,26 +2,27 @@
 
 use std::sync::Arc;
 
-use sql_bind::ColumnInfo;
 use sql_bind::tree::{Cte, Expr, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
+use super::context::Context;
+
 /// Inlines throughout a statement. REQUIRES: no part of it has been copied, because readers are counted by their references.
-pub(crate) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], columns: &[ColumnInfo]) {
+pub(super) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], context: &Context) {
     if matches!(&rel.node, Node::Cte(cte, _) if is_inlined(cte))
         && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
     {
         let cte = Arc::unwrap_or_clone(cte);
-        let sources = cte.columns.into_iter().map(|id| Expr::column(id, columns[id].ty.clone()));
+        let sources = cte.columns.into_iter().map(|id| Expr::column(id, context.ty(id)));
         *rel = cte.rel.then(Node::Map(ids.into_iter().zip(sources).collect()));
     }
 
-    outputs.iter_mut().for_each(|output| inline_in_subqueries(output, columns));
-    rel.node.for_each_expr_mut(|expr| inline_in_subqueries(expr, columns));
-    rel.inputs.iter_mut().for_each(|input| level(|| inline_ctes(input, &mut [], columns)));
+    outputs.iter_mut().for_each(|output| inline_in_subqueries(output, context));
+    rel.node.for_each_expr_mut(|expr| inline_in_subqueries(expr, context));
+    rel.inputs.iter_mut().for_each(|input| level(|| inline_ctes(input, &mut [], context)));
 }
 
-fn inline_in_subqueries(expr: &mut Expr, columns: &[ColumnInfo]) {
+fn inline_in_subqueries(expr: &mut Expr, context: &Context) {
     if !expr.traits.has(Traits::SUBQUERY) {
         return;
     }
@@ -29,7 +30,7 @@ fn inline_in_subqueries(expr: &mut Expr, columns: &[ColumnInfo]) {
         if let Op::Subquery(shared) = &mut part.op
             && let Some(subquery) = Arc::get_mut(shared)
         {
-            level(|| inline_ctes(&mut subquery.rel, &mut [], columns));
+            level(|| inline_ctes(&mut subquery.rel, &mut [], context));
         }
     });
 }

@@ -8,13 +8,14 @@ use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Resul
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{self as logical, Expr as LogicalExpr, LogicalPlan, TableScanBuilder, lit};
-use sql_bind::tree::{Aggregate, ColumnId, Columns, Expr, JoinKind, Node, Rel, Scan, SetKind, SetOperation};
+use sql_bind::tree::{Aggregate, ColumnId, Columns, Expr, JoinKind, Rel, Scan, SetKind, SetOperation};
 use sql_error::stack::level;
 
 use super::calls::{lower_aggregate, lower_window};
 use super::conditions::conjuncts;
 use super::context::{Context, Scope};
 use super::expression::captures;
+use super::node::LogicalNode;
 use super::operator::Output;
 use super::table::StoredTable;
 
@@ -86,8 +87,9 @@ struct Subtree {
 
 impl Lowering<'_> {
     fn tree(&mut self, Rel { node, inputs, .. }: Rel, is_locked: bool) -> Result<(LogicalPlan, Subtree)> {
-        let lateral = if matches!(node, Node::Join(..)) { inputs[1].outer() } else { Vec::new() };
-        let is_lock = matches!(node, Node::Lock(..));
+        let node = LogicalNode::from(node);
+        let lateral = if matches!(node, LogicalNode::Join { .. }) { inputs[1].outer() } else { Vec::new() };
+        let is_lock = matches!(node, LogicalNode::Lock { .. });
         let mut is_volatile = false;
         node.for_each_expr(|expr| is_volatile |= expr.is_volatile());
 
@@ -101,22 +103,24 @@ impl Lowering<'_> {
         }
 
         let plan = match node {
-            Node::Scan(scan) => self.scan(*scan),
-            Node::Filter(conditions) => self.filter(conditions, plans.remove(0)),
-            Node::Map(list) => self.map(list, plans.remove(0), &mut subtree),
-            Node::Join(kind, on) => self.join(kind, on, plans, lateral),
-            Node::Aggregate(aggregate) if !is_volatile => self.aggregate(*aggregate, plans.remove(0), &mut subtree),
-            Node::SetOperation(set) if set.kind == SetKind::Union && set.all => self.union(&set, plans),
+            LogicalNode::Scan(scan) => self.scan(*scan),
+            LogicalNode::Filter { conditions } => self.filter(conditions, plans.remove(0)),
+            LogicalNode::Map { values: list } => self.map(list, plans.remove(0), &mut subtree),
+            LogicalNode::Join { kind, on } => self.join(kind, on, plans, lateral),
+            LogicalNode::Aggregate(aggregate) if !is_volatile => {
+                self.aggregate(*aggregate, plans.remove(0), &mut subtree)
+            }
+            LogicalNode::SetOperation(set) if set.kind == SetKind::Union && set.all => self.union(&set, plans),
             // A lock must stay directly above the limit that counts its rows.
-            Node::Limit(..) if is_locked => self.pin(node, plans),
+            LogicalNode::Limit { .. } if is_locked => self.pin(node, plans),
             _ if is_volatile => self.pin(node, plans),
             _ => self.other(node, plans),
         };
         Ok((plan?, subtree))
     }
 
-    fn pin(&self, node: Node, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
-        self.context.operator(Rel::leaf(node), inputs)
+    fn pin(&self, node: LogicalNode, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+        self.context.operator(node, inputs)
     }
 
     fn scan(&self, scan: Scan) -> Result<LogicalPlan> {
@@ -135,7 +139,7 @@ impl Lowering<'_> {
         self.features.empty |= conditions == [lit(false)];
 
         let plan = filter(conditions, input);
-        if volatile.is_empty() { Ok(plan) } else { self.pin(Node::Filter(volatile), vec![plan]) }
+        if volatile.is_empty() { Ok(plan) } else { self.pin(LogicalNode::Filter { conditions: volatile }, vec![plan]) }
     }
 
     fn map(&mut self, list: Vec<(ColumnId, Expr)>, input: LogicalPlan, subtree: &mut Subtree) -> Result<LogicalPlan> {
@@ -149,7 +153,7 @@ impl Lowering<'_> {
             value.is_volatile() || scope.contains(*id) || value.uses(|used| own.contains(&used))
         };
         if list.iter().any(is_ordered) || subtree.projection_depth.is_multiple_of(MERGED_PROJECTIONS_MAX) {
-            return self.pin(Node::Map(list), vec![input]);
+            return self.pin(LogicalNode::Map { values: list }, vec![input]);
         }
 
         let (pinned, free): (Vec<_>, Vec<_>) =
@@ -167,7 +171,7 @@ impl Lowering<'_> {
             Arc::new(input),
             extended,
         )?);
-        if pinned.is_empty() { Ok(plan) } else { self.pin(Node::Map(pinned), vec![plan]) }
+        if pinned.is_empty() { Ok(plan) } else { self.pin(LogicalNode::Map { values: pinned }, vec![plan]) }
     }
 
     fn join(
@@ -187,7 +191,13 @@ impl Lowering<'_> {
             JoinKind::Inner if is_independent => JoinType::Inner,
             JoinKind::Left if is_independent => JoinType::Left,
             JoinKind::Full if is_independent => JoinType::Full,
-            _ => return self.context.dependent_join(Node::Join(kind, [on, volatile].concat()), inputs, lateral),
+            _ => {
+                return self.context.dependent_join(
+                    LogicalNode::Join { kind, on: [on, volatile].concat() },
+                    inputs,
+                    lateral,
+                );
+            }
         };
 
         let on = self.context.lower_conditions(&on, &scope);
@@ -203,7 +213,7 @@ impl Lowering<'_> {
         let is_pinned = subtree.has_groups && keys.len() > 1;
         subtree.has_groups |= !keys.is_empty();
         if is_pinned || sets.is_some() || own_keys.len() < keys.len() || (keys.is_empty() && calls.is_empty()) {
-            return self.pin(Node::Aggregate(Box::new(aggregate)), vec![input]);
+            return self.pin(LogicalNode::Aggregate(Box::new(aggregate)), vec![input]);
         }
 
         let keys = keys.iter().map(|id| self.context.lower_column(*id, &scope)).collect();
@@ -234,25 +244,25 @@ impl Lowering<'_> {
         Ok(LogicalPlan::Union(logical::Union { inputs, schema }))
     }
 
-    fn other(&mut self, node: Node, mut inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+    fn other(&mut self, node: LogicalNode, mut inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
         let scope = Scope::new(inputs.first().map(|input| &**input.schema()).as_slice())?;
         Ok(match &node {
-            Node::Unit => {
+            LogicalNode::Unit => {
                 LogicalPlan::EmptyRelation(logical::EmptyRelation { produce_one_row: true, schema: self.schema(&[])? })
             }
-            Node::Values(ids, rows) if (1..=VALUES_MAX).contains(&(ids.len() * rows.len())) => {
+            LogicalNode::Values { columns: ids, rows } if (1..=VALUES_MAX).contains(&(ids.len() * rows.len())) => {
                 let values = rows.iter().map(|row| self.context.lower_exprs(row, &scope)).collect();
                 LogicalPlan::Values(logical::Values { schema: self.schema(ids)?, values })
             }
-            Node::Sort(keys, _) => {
+            LogicalNode::Sort { keys, .. } => {
                 let expr = self.context.lower_sort_keys(keys, &scope);
                 LogicalPlan::Sort(logical::Sort { expr, input: Arc::new(inputs.remove(0)), fetch: None })
             }
-            Node::Window(window) if let Some(calls) = lower_window(self.context, window, &scope) => {
+            LogicalNode::Window(window) if let Some(calls) = lower_window(self.context, window, &scope) => {
                 LogicalPlan::Window(logical::Window::try_new(calls, Arc::new(inputs.remove(0)))?)
             }
             // OFFSET without LIMIT is pinned: `OFFSET 0` is the customary fence against optimization.
-            Node::Limit(counts, ties)
+            LogicalNode::Limit { counts, ties }
                 if let (Some(fetch), Some(skip), []) = (row_count(&counts[0]), row_count(&counts[1]), &ties[..]) =>
             {
                 self.features.limit = true;

@@ -3,25 +3,23 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use datafusion::common::{DFSchema, DFSchemaRef, Result, internal_err};
 use datafusion::logical_expr::{Expr as LogicalExpr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
-use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Rel, SetKind};
-use sql_error::stack::level;
+use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, SetKind};
 
 use super::context::{Context, Scope, column_id, column_ids};
+use super::node::LogicalNode;
 
-/// A bound operator over logical inputs. DataFusion's rules see which columns it needs, but cannot rewrite its expressions.
+/// An extension node. DataFusion's rules see which columns it needs, but cannot rewrite its expressions.
 #[derive(Clone, Debug)]
 pub(crate) struct Operator {
-    /// The operator without its inputs.
-    pub rel: Arc<Rel>,
+    pub node: Arc<LogicalNode>,
     pub inputs: Vec<Arc<LogicalPlan>>,
     /// The outer columns of a dependent join's right side.
     lateral: Vec<ColumnId>,
-    /// Computed on demand for embedded trees: the rules that read those use column IDs.
-    schema: OnceLock<DFSchemaRef>,
+    schema: DFSchemaRef,
     context: Arc<Context>,
 }
 
@@ -33,26 +31,19 @@ pub(crate) struct Output {
 }
 
 impl Context {
-    /// An extension node for `rel`, which has no inputs of its own.
-    pub(crate) fn operator(self: &Arc<Self>, rel: Rel, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
-        Operator::new(self, Arc::new(rel), inputs, Vec::new()).map(extension)
+    /// An extension node over these inputs.
+    pub(crate) fn operator(self: &Arc<Self>, node: LogicalNode, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+        Operator::new(self, Arc::new(node), inputs, Vec::new()).map(extension)
     }
 
     /// A join whose right side refers to the `lateral` columns.
     pub(super) fn dependent_join(
         self: &Arc<Self>,
-        node: Node,
+        node: LogicalNode,
         inputs: Vec<LogicalPlan>,
         lateral: Vec<ColumnId>,
     ) -> Result<LogicalPlan> {
-        Operator::new(self, Arc::new(Rel::leaf(node)), inputs, lateral).map(extension)
-    }
-
-    /// A whole tree as extension nodes.
-    pub(crate) fn embed(self: &Arc<Self>, mut rel: Rel) -> LogicalPlan {
-        let inputs = rel.inputs.drain(..).map(|input| Arc::new(level(|| self.embed(input)))).collect();
-        let (rel, context) = (Arc::new(rel), self.clone());
-        extension(Operator { rel, inputs, lateral: Vec::new(), schema: OnceLock::new(), context })
+        Operator::new(self, Arc::new(node), inputs, lateral).map(extension)
     }
 }
 
@@ -62,7 +53,7 @@ impl Operator {
     }
 
     /// A copy with another node and other inputs.
-    pub fn rebuild(&self, node: Node, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+    pub fn rebuild(&self, node: LogicalNode, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
         self.context.dependent_join(node, inputs, self.lateral.clone())
     }
 
@@ -75,18 +66,23 @@ impl Operator {
         Scope::new(&Vec::from_iter(self.inputs.iter().map(|input| &**input.schema())))
     }
 
-    fn new(context: &Arc<Context>, rel: Arc<Rel>, inputs: Vec<LogicalPlan>, lateral: Vec<ColumnId>) -> Result<Self> {
-        let schema = output_schema(context, &rel.node, &inputs)?.into();
+    fn new(
+        context: &Arc<Context>,
+        node: Arc<LogicalNode>,
+        inputs: Vec<LogicalPlan>,
+        lateral: Vec<ColumnId>,
+    ) -> Result<Self> {
+        let schema = output_schema(context, &node, &inputs)?;
         let inputs = inputs.into_iter().map(Arc::new).collect();
-        Ok(Operator { rel, inputs, lateral, schema, context: context.clone() })
+        Ok(Operator { node, inputs, lateral, schema, context: context.clone() })
     }
 }
 
-fn output_schema(context: &Context, node: &Node, inputs: &[LogicalPlan]) -> Result<DFSchemaRef> {
+fn output_schema(context: &Context, node: &LogicalNode, inputs: &[LogicalPlan]) -> Result<DFSchemaRef> {
     let (passing, keys) = match node {
-        Node::SetOperation(_) => (&[][..], None),
-        Node::Aggregate(aggregate) => (inputs, Some(&aggregate.keys)),
-        Node::Probe(_) | Node::Join(JoinKind::Semi | JoinKind::Anti, _) => (&inputs[..1], None),
+        LogicalNode::SetOperation(_) => (&[][..], None),
+        LogicalNode::Aggregate(aggregate) => (inputs, Some(&aggregate.keys)),
+        LogicalNode::Join { kind: JoinKind::Semi | JoinKind::Anti, .. } => (&inputs[..1], None),
         _ => (inputs, None),
     };
     let mut defined = Vec::new();
@@ -109,25 +105,24 @@ fn output_schema(context: &Context, node: &Node, inputs: &[LogicalPlan]) -> Resu
 
 impl UserDefinedLogicalNodeCore for Operator {
     fn name(&self) -> &str {
-        match &self.rel.node {
-            Node::Unit | Node::Values(..) => "ValuesScan",
-            Node::Scan(_) => "IndexScan",
-            Node::System(..) => "SystemScan",
-            Node::Functions(..) => "FunctionScan",
-            Node::Cte(..) | Node::Step(..) => "CteScan",
-            Node::WorkTable(..) => "WorkTableScan",
-            Node::Filter(_) => "PinnedFilter",
-            Node::Map(_) => "PinnedProjection",
-            Node::Aggregate(_) => "PinnedAggregate",
-            Node::Window(_) => "PinnedWindow",
-            Node::Sort(..) => "PinnedSort",
-            Node::Limit(..) => "PinnedLimit",
-            Node::Barrier => "SecurityBarrier",
-            Node::Join(..) => "DependentJoin",
-            Node::Probe(_) => "Probe",
-            Node::Unique(_) => "DistinctOn",
-            Node::Lock(..) => "LockRows",
-            Node::SetOperation(set) => match set.kind {
+        match &*self.node {
+            LogicalNode::Unit | LogicalNode::Values { .. } => "ValuesScan",
+            LogicalNode::Scan(_) => "IndexScan",
+            LogicalNode::System { .. } => "SystemScan",
+            LogicalNode::Functions { .. } => "FunctionScan",
+            LogicalNode::Cte { .. } | LogicalNode::Step { .. } => "CteScan",
+            LogicalNode::WorkTable { .. } => "WorkTableScan",
+            LogicalNode::Filter { .. } => "PinnedFilter",
+            LogicalNode::Map { .. } => "PinnedProjection",
+            LogicalNode::Aggregate(_) => "PinnedAggregate",
+            LogicalNode::Window(_) => "PinnedWindow",
+            LogicalNode::Sort { .. } => "PinnedSort",
+            LogicalNode::Limit { .. } => "PinnedLimit",
+            LogicalNode::Barrier => "SecurityBarrier",
+            LogicalNode::Join { .. } => "DependentJoin",
+            LogicalNode::Unique { .. } => "DistinctOn",
+            LogicalNode::Lock { .. } => "LockRows",
+            LogicalNode::SetOperation(set) => match set.kind {
                 SetKind::Union => "Append",
                 SetKind::Intersect => "Intersect",
                 SetKind::Except => "Except",
@@ -141,8 +136,7 @@ impl UserDefinedLogicalNodeCore for Operator {
     }
 
     fn schema(&self) -> &DFSchemaRef {
-        let compute = || output_schema(&self.context, &self.rel.node, &self.cloned_inputs());
-        self.schema.get_or_init(|| level(compute).expect("fields are named after distinct column IDs"))
+        &self.schema
     }
 
     fn expressions(&self) -> Vec<LogicalExpr> {
@@ -152,18 +146,18 @@ impl UserDefinedLogicalNodeCore for Operator {
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scope = self.scope().map_err(|_| fmt::Error)?;
         let mut details = Vec::new();
-        match &self.rel.node {
-            Node::Values(_, rows) => details.push(format!("{} rows", rows.len())),
-            Node::System(table, ..) => details.push(table.name.to_string()),
-            Node::Cte(cte, _) => details.push(cte.name.clone()),
-            Node::Step(_, name, _) => details.push(name.clone()),
-            Node::Map(list) | Node::Functions(list, _) => {
+        match &*self.node {
+            LogicalNode::Values { rows, .. } => details.push(format!("{} rows", rows.len())),
+            LogicalNode::System { table, .. } => details.push(table.name.to_string()),
+            LogicalNode::Cte { cte, .. } => details.push(cte.name.clone()),
+            LogicalNode::Step { name, .. } => details.push(name.clone()),
+            LogicalNode::Map { values: list } | LogicalNode::Functions { calls: list, .. } => {
                 details.extend(
                     list.iter().map(|(id, value)| self.context.lower_definition(*id, value, &scope).to_string()),
                 );
             }
             node => {
-                if let Node::Join(kind, _) = node {
+                if let LogicalNode::Join { kind, .. } = node {
                     details.push(format!("{kind:?}"));
                 }
                 node.for_each_expr(|expr| details.push(self.context.lower_expr(expr, &scope).to_string()));
@@ -176,13 +170,13 @@ impl UserDefinedLogicalNodeCore for Operator {
         if self.inputs.iter().zip(&inputs).all(|(old, new)| Arc::ptr_eq(old.schema(), new.schema())) {
             return Ok(Operator { inputs: inputs.into_iter().map(Arc::new).collect(), ..self.clone() });
         }
-        Operator::new(&self.context, self.rel.clone(), inputs, self.lateral.clone())
+        Operator::new(&self.context, self.node.clone(), inputs, self.lateral.clone())
     }
 
     fn necessary_children_exprs(&self, outputs: &[usize]) -> Option<Vec<Vec<usize>>> {
         let ids = column_ids(self.schema()).ok()?;
         let mut needed: Columns = outputs.iter().map(|index| ids[*index]).chain(self.lateral.iter().copied()).collect();
-        self.rel.node.add_used(&mut needed);
+        self.node.add_used(&mut needed);
         self.inputs.iter().map(|input| indices(input, &needed)).collect()
     }
 }
@@ -193,13 +187,13 @@ impl Output {
     }
 
     /// The inverse of [`Output::plan`].
-    pub fn take(plan: LogicalPlan) -> Result<(Vec<Expr>, LogicalPlan)> {
+    pub fn take(plan: LogicalPlan) -> Result<(LogicalPlan, Vec<Expr>)> {
         let Some(Output { exprs, input }) = downcast(&plan) else {
             return internal_err!("the plan has no output node");
         };
         let (exprs, input) = (exprs.clone(), input.clone());
         drop(plan);
-        Ok((Arc::unwrap_or_clone(exprs), input))
+        Ok((input, Arc::unwrap_or_clone(exprs)))
     }
 }
 
@@ -259,7 +253,7 @@ macro_rules! compare_by_identity {
     };
 }
 
-compare_by_identity!(Operator, rel, inputs);
+compare_by_identity!(Operator, node, inputs);
 compare_by_identity!(Output, exprs, input);
 
 fn extension(node: impl UserDefinedLogicalNodeCore) -> LogicalPlan {

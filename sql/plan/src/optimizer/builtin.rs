@@ -19,8 +19,6 @@ use super::filters::PushFilters;
 use super::outer_joins::ReduceOuterJoins;
 use crate::logical::{Context, Features};
 
-pub(super) const LAST_RULE: &str = "optimize_projections";
-
 /// The rules that can apply to a plan with these features.
 pub(super) fn rules(context: &Arc<Context>, features: Features) -> Vec<Rule> {
     let rules: [(bool, Rule); 9] = [

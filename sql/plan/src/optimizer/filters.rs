@@ -12,11 +12,11 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr as LogicalExpr, Join, LogicalPlan, Projection};
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
-use sql_bind::tree::{Expr, JoinKind, Node, Op, Traits};
+use sql_bind::tree::{Expr, JoinKind, Op, Traits};
 use sql_error::checkpoint;
 
 use crate::logical::conditions::{is_leakproof, take, take_passing};
-use crate::logical::{Context, Operator, Scope, filter, has_subquery};
+use crate::logical::{Context, LogicalNode, Operator, Scope, filter, has_subquery};
 
 #[derive(Debug)]
 pub(super) struct PushFilters(pub Arc<Context>);
@@ -43,7 +43,7 @@ impl OptimizerRule for PushFilters {
         let pushed = match plan {
             LogicalPlan::Join(join) => self.push_join(conditions, join, config),
             _ if let Some(operator) = Operator::of(&plan)
-                && let Node::Join(kind, on) = &operator.rel.node =>
+                && let LogicalNode::Join { kind, on } = &*operator.node =>
             {
                 self.push_dependent_join(&conditions, operator, *kind, on.clone())
             }
@@ -152,14 +152,16 @@ impl PushFilters {
     }
 
     fn push_operator(&self, conditions: &[LogicalExpr], operator: &Operator) -> Result<LogicalPlan> {
-        let node = &operator.rel.node;
+        let node = &*operator.node;
         let input = LogicalPlan::clone(&operator.inputs[0]);
         let scope = operator.scope()?;
 
         let mut conditions = self.0.lift_conditions(conditions)?;
         let passed = match node {
             // The rows that a LIMIT has counted are locked even if a later condition rejects them.
-            Node::Lock(..) if Operator::of(&input).is_some_and(|below| matches!(below.rel.node, Node::Limit(..))) => {
+            LogicalNode::Lock { .. }
+                if Operator::of(&input).is_some_and(|below| matches!(*below.node, LogicalNode::Limit { .. })) =>
+            {
                 Vec::new()
             }
             _ => take_passing(node, || scope.ids(), &mut conditions),
@@ -191,7 +193,7 @@ impl PushFilters {
         };
 
         let inputs = passed.iter().zip(join.cloned_inputs()).map(|(passed, input)| self.filter(passed, input));
-        self.filter(&conditions, join.rebuild(Node::Join(kind, on), inputs.collect::<Result<_>>()?)?)
+        self.filter(&conditions, join.rebuild(LogicalNode::Join { kind, on }, inputs.collect::<Result<_>>()?)?)
     }
 
     fn filter(&self, conditions: &[Expr], input: LogicalPlan) -> Result<LogicalPlan> {

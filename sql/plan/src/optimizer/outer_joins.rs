@@ -12,10 +12,10 @@ use datafusion::logical_expr::{Expr as LogicalExpr, Join, LogicalPlan};
 use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use shortcuts::Shortcut;
-use sql_bind::tree::{JoinKind, Node};
+use sql_bind::tree::JoinKind;
 use sql_error::stack::level;
 
-use crate::logical::{Context, Operator, filter, native_join, tested_value};
+use crate::logical::{Context, LogicalNode, Operator, filter, native_join, tested_value};
 
 /// Only the nearest conditions are considered, so that long chains of joins take linear time.
 const CONDITIONS_MAX: usize = 128;
@@ -74,8 +74,8 @@ impl ReduceOuterJoins {
         above: &[&LogicalExpr],
         config: &dyn OptimizerConfig,
     ) -> Result<(JoinType, Vec<LogicalExpr>)> {
-        let Some((operator, Node::Join(kind @ (JoinKind::Inner | JoinKind::Left), on))) =
-            Operator::of(plan).map(|operator| (operator, &operator.rel.node))
+        let Some((operator, LogicalNode::Join { kind: kind @ (JoinKind::Inner | JoinKind::Left), on })) =
+            Operator::of(plan).map(|operator| (operator, &*operator.node))
         else {
             return Ok((JoinType::Full, Vec::new()));
         };
@@ -86,7 +86,8 @@ impl ReduceOuterJoins {
             if reduced_type(&native_join(JoinType::Left, inputs, Vec::new())?, above, config)? == JoinType::Left {
                 return Ok((JoinType::Left, own));
             }
-            *plan = operator.rebuild(Node::Join(JoinKind::Inner, on.clone()), operator.cloned_inputs())?;
+            *plan = operator
+                .rebuild(LogicalNode::Join { kind: JoinKind::Inner, on: on.clone() }, operator.cloned_inputs())?;
         }
         Ok((JoinType::Inner, own))
     }

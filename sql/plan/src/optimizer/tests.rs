@@ -91,7 +91,6 @@ fn regrouped() -> Result<LogicalPlanBuilder> {
 fn manual_lists_every_rule_with_its_state() {
     let features = Features { condition: true, empty: true, limit: true, outer_join: true, nested_unions: true };
     let enabled = builtin::rules(&Context::new(Vec::new()), features);
-    assert_eq!(enabled.last().unwrap().name(), builtin::LAST_RULE);
     let enabled = BTreeSet::from_iter(enabled.iter().map(|rule| rule.name()));
 
     let defaults = Optimizer::new().rules;

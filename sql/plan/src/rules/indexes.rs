@@ -175,7 +175,8 @@ pub(super) fn take_passing(rel: &Rel, conditions: &mut Vec<Expr>) -> Vec<Expr> {
             let added = rel.inputs[1].defined();
             take(conditions, |condition| !condition.uses(|id| added.contains(&id)))
         }
-        _ => crate::logical::conditions::take_passing(&rel.node, || rel.defined(), conditions),
+        _ if rel.inputs.len() != 1 => Vec::new(),
+        _ => crate::logical::conditions::take_passing(&rel.node.clone().into(), || rel.defined(), conditions),
     }
 }
 
