@@ -9,6 +9,7 @@
 //! other slots NULL.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use sql_context::SessionView;
@@ -18,22 +19,24 @@ use sql_types::{Datum, PgType, Type};
 use crate::{Catalog, Table};
 
 /// The tables that store the rows of a partitioned table or an inheritance parent.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Hierarchy {
     /// The table that the statement names. It may be a partition or a child itself.
     pub root: Arc<Table>,
     /// The types of the locator's columns.
     pub locator_types: Vec<Type>,
     /// The tables that store rows, breadth first.
-    pub members: Vec<HierarchyMember>,
+    pub members: Arc<Vec<HierarchyMember>>,
+    /// The tables that have triggers or call routines.
+    pub tables_with_code: Arc<Vec<Arc<Table>>>,
     /// The partitioned tables, which store none.
-    partitioned: Vec<Arc<Table>>,
+    partitioned: Arc<Vec<Arc<Table>>>,
     /// Indexes into `members`, by OID.
-    indexes: BTreeMap<u32, usize>,
+    indexes: Arc<BTreeMap<u32, usize>>,
 }
 
 /// A table that stores rows of a [`Hierarchy`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct HierarchyMember {
     /// The table.
     pub table: Arc<Table>,
@@ -44,27 +47,39 @@ pub struct HierarchyMember {
 impl Hierarchy {
     /// `None` for a table that is not partitioned and has no children. Other sessions' temporary tables are left out.
     pub fn of(catalog: &Catalog, session: &SessionView, root: &Arc<Table>) -> Option<Arc<Hierarchy>> {
-        if !root.is_partitioned() && !catalog.has_children(root.id) {
-            return None;
+        if !root.is_partitioned() {
+            return catalog.has_children(root.id).then(|| Arc::new(Self::collect(catalog, session, root)));
         }
+
+        // Partitions are temporary only if their root is, so all sessions see the same ones.
+        let Ok(shared) = catalog.derived(root, || Ok::<_, Infallible>(Self::collect(catalog, session, root)));
+        // Its address identifies one mention of the table in a statement.
+        Some(Arc::new(Hierarchy::clone(&shared)))
+    }
+
+    fn collect(catalog: &Catalog, session: &SessionView, root: &Arc<Table>) -> Hierarchy {
         let mut hierarchy = Hierarchy {
             root: root.clone(),
             locator_types: vec![PgType::Oid.into()],
-            members: Vec::new(),
-            partitioned: Vec::new(),
-            indexes: BTreeMap::new(),
+            members: Arc::default(),
+            tables_with_code: Arc::default(),
+            partitioned: Arc::default(),
+            indexes: Arc::default(),
         };
 
         let own_schema = catalog.schema(session.database_id, &session.temporary_schema).map(|schema| schema.id);
         for table in catalog.table_tree(root.id) {
             let is_own = table.schema_id == root.schema_id || Some(table.schema_id) == own_schema;
             if table.is_partitioned() {
-                hierarchy.partitioned.push(table.clone());
+                Arc::make_mut(&mut hierarchy.partitioned).push(table.clone());
             } else if is_own || !catalog.is_temporary(table.schema_id) {
                 hierarchy.add_member(table);
             }
         }
-        Some(Arc::new(hierarchy))
+
+        let with_code = hierarchy.tables().filter(|table| table.names_routines || !table.triggers.is_empty());
+        hierarchy.tables_with_code = Arc::new(with_code.cloned().collect());
+        hierarchy
     }
 
     /// All its tables, including those that store no rows.
@@ -106,8 +121,8 @@ impl Hierarchy {
             self.locator_types.extend(free.is_none().then_some(ty));
             key_slots.push(free.unwrap_or(count));
         }
-        self.indexes.insert(table.id, self.members.len());
-        self.members.push(HierarchyMember { table: table.clone(), key_slots });
+        Arc::make_mut(&mut self.indexes).insert(table.id, self.members.len());
+        Arc::make_mut(&mut self.members).push(HierarchyMember { table: table.clone(), key_slots });
     }
 }
 

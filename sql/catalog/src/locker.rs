@@ -59,8 +59,7 @@ impl Locker<'_> {
     /// Registers all uses, or none. Returns one that is blocked.
     fn try_use(&mut self, tables: &[u32], row_modes: &[TableUse]) -> Result<Option<TableUse>, SqlError> {
         let before = self.pin.noted().len();
-        tables.iter().for_each(|id| self.pin.note((*id, LockMode::AccessShare)));
-        row_modes.iter().for_each(|wanted| self.pin.note(*wanted));
+        self.pin.note(tables.iter().map(|id| (*id, LockMode::AccessShare)).chain(row_modes.iter().copied()));
         let new = &self.pin.noted()[before..];
         if new.is_empty() {
             return Ok(None);

@@ -98,6 +98,14 @@ impl PartitionMap {
         )
     }
 
+    /// The same, decoded once for each catalog snapshot.
+    ///
+    /// # Errors
+    /// As [`PartitionMap::new`].
+    pub fn shared(catalog: &Catalog, parent: &Table) -> Result<Arc<Self>, SqlError> {
+        catalog.derived(parent, || Self::new(catalog, parent))
+    }
+
     /// The map that the table would have with only these partitions.
     ///
     /// # Errors
@@ -158,8 +166,38 @@ impl PartitionMap {
     }
 
     /// The partitions in the order of their bounds.
-    pub fn partitions(&self) -> impl Iterator<Item = &Arc<Table>> {
+    pub fn partitions(&self) -> impl ExactSizeIterator<Item = &Arc<Table>> {
         self.partitions.iter().map(|(table, _)| table)
+    }
+
+    /// The partition with this index.
+    pub fn partition(&self, index: usize) -> &Arc<Table> {
+        &self.partitions[index].0
+    }
+
+    /// The ascending indexes of the partitions that [may hold](Self::may_hold) such keys, found by binary search.
+    pub fn select(&self, ranges: &[ValueRange]) -> Vec<usize> {
+        let fixed = self.fixed_prefix(ranges);
+        let count = self.partitions.len();
+
+        let mut candidates = match ranges.get(fixed.len()) {
+            None if let Ok(found) = self.index_of(&fixed) => Vec::from_iter(found),
+            Some(next) if self.strategy == PartitionStrategy::Range => {
+                let (start, end) = next.cuts(&fixed);
+                let ends_before =
+                    |keys: &Keys| matches!(keys, Keys::Range(_, to) if self.compare_cuts(to, &start).is_le());
+                let starts_before =
+                    |keys: &Keys| matches!(keys, Keys::Range(from, _) if self.compare_cuts(from, &end).is_lt());
+
+                let first = self.partitions.partition_point(|(_, keys)| ends_before(keys));
+                let last = self.partitions.partition_point(|(_, keys)| starts_before(keys));
+                let default = matches!(self.partitions.last(), Some((_, Keys::Default))).then(|| count - 1);
+                (first..last).chain(default).collect()
+            }
+            _ => (0..count).collect(),
+        };
+        candidates.retain(|partition| self.may_hold(*partition, ranges));
+        candidates
     }
 
     /// The partition that holds a key, which may be the default partition.
@@ -175,8 +213,7 @@ impl PartitionMap {
         if ranges.iter().any(|range| !range.has_values && !range.has_null) {
             return false;
         }
-        let fixed = ranges.iter().zip(&self.columns).map_while(|(range, column)| range.only_value(column).cloned());
-        let fixed = Vec::from_iter(fixed);
+        let fixed = self.fixed_prefix(ranges);
         let Some(next) = ranges.get(fixed.len()) else {
             return self.index_of(&fixed).ok().is_none_or(|found| found == Some(partition));
         };
@@ -202,6 +239,11 @@ impl PartitionMap {
     /// As [`PartitionMap::find`].
     pub fn hash(&self, key: &[Datum]) -> Result<u64, SqlError> {
         self.hash_sort_keys(&self.sort_keys(key)?)
+    }
+
+    /// The values of the leading key columns that have only one.
+    fn fixed_prefix(&self, ranges: &[ValueRange]) -> Vec<Datum> {
+        ranges.iter().zip(&self.columns).map_while(|(range, column)| range.only_value(column).cloned()).collect()
     }
 
     fn sort_keys<'k>(&self, key: &'k [Datum]) -> Result<Cow<'k, [Datum]>, SqlError> {

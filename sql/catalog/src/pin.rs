@@ -322,14 +322,23 @@ impl Pin {
         }
     }
 
-    /// Registers a use, unless it is registered already.
-    pub(crate) fn note(&mut self, table: TableUse) {
-        if self.noted.contains(&table) {
-            return;
+    /// Registers the uses that are not registered yet.
+    pub(crate) fn note(&mut self, uses: impl Iterator<Item = TableUse>) {
+        /// With more uses, as on a partitioned table, a linear search for each would take quadratic time.
+        const SEARCHES_MAX: usize = 32;
+
+        let before = self.noted.len();
+        let mut known = (uses.size_hint().0 > SEARCHES_MAX).then(|| BTreeSet::from_iter(self.noted.iter().copied()));
+        for table in uses {
+            if known.as_mut().map_or_else(|| !self.noted.contains(&table), |known| known.insert(table)) {
+                self.noted.push(table);
+            }
         }
-        self.noted.push(table);
-        if let Some(record) = self.manager.pins.lock().open.get_mut(&self.id) {
-            record.tables.push((table, self.committed.version));
+
+        if self.noted.len() > before
+            && let Some(record) = self.manager.pins.lock().open.get_mut(&self.id)
+        {
+            record.tables.extend(self.noted[before..].iter().map(|table| (*table, self.committed.version)));
         }
     }
 

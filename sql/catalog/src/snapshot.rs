@@ -7,6 +7,7 @@ mod built_in_access;
 mod constants;
 mod current_access;
 mod dependencies;
+mod derived;
 mod extensions;
 mod hierarchy;
 mod legacy;
@@ -102,6 +103,8 @@ pub struct Catalog {
     references: OrdSet<(u32, u32)>,
     /// Pairs of a table and a partition or an inheritance child of it.
     inheritance: OrdSet<(u32, u32)>,
+    /// Cleared by every change.
+    derived: derived::Derived,
 }
 
 /// What a name in a schema stands for.
@@ -419,6 +422,7 @@ impl Catalog {
 
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
+        self.derived = derived::Derived::default();
         self.graph.remove(id);
         self.sizes.remove(id);
         self.legacy.remove(&id);

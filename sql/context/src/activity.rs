@@ -8,6 +8,7 @@
 //! So a process ID is unique in the cluster, and says which node to ask, unless the IDs of two running nodes differ by a multiple of 2048.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -150,6 +151,17 @@ pub struct PreparedStatement {
     pub is_from_sql: bool,
     /// When it was prepared, in microseconds since the Unix epoch.
     pub prepared_micros: Option<i64>,
+    /// Its executions so far.
+    pub plans: Arc<PlanCounts>,
+}
+
+/// How often a statement has run with each kind of plan.
+#[derive(Debug, Default)]
+pub struct PlanCounts {
+    /// With the plan that serves all parameter values.
+    pub generic: AtomicI64,
+    /// With a plan for the given values.
+    pub custom: AtomicI64,
 }
 
 /// A row of `pg_cursors`.

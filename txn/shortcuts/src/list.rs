@@ -70,12 +70,16 @@ shortcuts! {
     CatalogChangeLog = "catalog-change-log",
     /// A small change is sent to the other nodes, which then need not read it.
     CatalogPush = "catalog-push",
+    /// A catalog snapshot reuses the members and the decoded bounds of a partitioned table.
+    PartitionCache = "partition-cache",
 
     // Sessions
     /// Pipelined statements run concurrently.
     PipelineGroups = "pipeline-groups",
     /// A prepared statement reuses its plan.
     PreparedPlans = "prepared-plans",
+    /// A statement is planned for the parameter values that decide its plan.
+    CustomPlans = "custom-plans",
     /// Sessions share the plans of catalog queries.
     SharedPlans = "shared-plans",
     /// A large statement is planned on a query thread.
@@ -96,6 +100,8 @@ shortcuts! {
     // Routines and functions
     /// The query of a set-returning SQL function replaces its call.
     FunctionInlining = "function-inlining",
+    /// A stable scalar SQL function that reads tables becomes a subquery.
+    SubqueryInlining = "subquery-inlining",
     /// A routine evaluates an expression without a statement.
     SimpleExpressions = "simple-expressions",
     /// A function that only computes runs on its caller's thread.

@@ -41,7 +41,7 @@ impl Binder<'_> {
             let scan = self.plain_scan(root)?;
             self.scan_partitions(scan, Vec::new(), &mut scans)?;
         } else {
-            for member in &hierarchy.members {
+            for member in hierarchy.members.iter() {
                 scans.push((self.plain_scan(&member.table)?, Vec::new()));
             }
         }
@@ -108,7 +108,7 @@ impl Binder<'_> {
             keys.clear();
         }
 
-        let (map, depth) = (Arc::new(PartitionMap::new(self.context.catalog, table)?), levels.len());
+        let (map, depth) = (PartitionMap::shared(self.context.catalog, table)?, levels.len());
         levels.push(PartitionLevel { map: map.clone(), partition: 0, keys, tests: Vec::new() });
 
         for (index, partition) in map.partitions().enumerate() {

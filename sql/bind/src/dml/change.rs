@@ -121,7 +121,7 @@ fn key_equals_params(written: &Written, key: &[ColumnId], first_param: usize, bi
     let equal = |(index, id): (usize, &ColumnId)| {
         let column = binder.column(*id);
         let value = Expr::new(Op::Param(first_param + index), Vec::new(), column.ty.clone());
-        let mut members = written.hierarchy.iter().flat_map(|hierarchy| &hierarchy.members);
+        let mut members = written.hierarchy.iter().flat_map(|hierarchy| hierarchy.members.iter());
         if index > 0 && members.any(|member| !member.key_slots.contains(&index)) {
             return Expr::test(Op::Not, vec![Expr::test(Op::Distinct, vec![column, value])]);
         }

@@ -129,7 +129,7 @@ impl BoundRules {
             table.names_routines || triggers.any(|trigger| trigger.is_before || trigger.condition.is_some())
         };
         self.table.names_routines
-            || self.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.tables().any(runs_between_rows))
+            || self.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.tables_with_code.iter().any(runs_between_rows))
             || self.triggers.as_ref().is_some_and(BoundTriggers::run_between_rows)
             || self
                 .policies

@@ -67,7 +67,7 @@ impl<T> PerTable<T> {
 
 /// Whether a trigger could tell in which order the rows of different members are written.
 pub(super) fn observes_order(hierarchy: &Hierarchy) -> bool {
-    hierarchy.tables().any(|table| !table.triggers.is_empty())
+    hierarchy.tables_with_code.iter().any(|table| !table.triggers.is_empty())
 }
 
 /// Splits items into batches of one table each. With `keeps_order`, only adjacent items share a batch.

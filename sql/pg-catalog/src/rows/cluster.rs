@@ -1,6 +1,7 @@
 //! What stands outside tables: databases, schemas, settings, sessions.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use sql_catalog::locks::LockReport;
 use sql_catalog::peer_message::{ClientReport, SessionReport};
@@ -139,7 +140,10 @@ pub fn pg_stat_activity(
 }
 
 pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["name", "statement", "parameter_types", "from_sql", "prepare_time"]);
+    let mut rows = Rows::new(
+        table,
+        ["name", "statement", "parameter_types", "from_sql", "prepare_time", "generic_plans", "custom_plans"],
+    );
     for (name, prepared) in &context.session.activity.state.lock().prepared {
         let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
         rows.push([
@@ -148,6 +152,8 @@ pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> 
             types,
             Datum::Bool(prepared.is_from_sql),
             prepared.prepared_micros.map_or(Datum::Null, Datum::TimestampTz),
+            Datum::Int8(prepared.plans.generic.load(Ordering::Relaxed)),
+            Datum::Int8(prepared.plans.custom.load(Ordering::Relaxed)),
         ]);
     }
     rows.finish()
