@@ -208,8 +208,6 @@ shortcuts! {
     ColumnConditions = "column-conditions",
     /// DataFusion receives rows in batches.
     RecordBatches = "record-batches",
-    /// DataFusion evaluates an expression itself.
-    NativeExpressions = "native-expressions",
     /// An expression is evaluated a column at a time.
     Kernels = "kernels",
     /// The keys of a hash join filter the scan on its other side.

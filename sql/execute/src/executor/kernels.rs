@@ -1,4 +1,4 @@
-//! Evaluates expressions a column at a time where Arrow's operators alone would differ from PostgreSQL's.
+//! Evaluates expressions a column at a time, with PostgreSQL's semantics.
 //!
 //! Nothing here fails or has an effect. A batch with an overflow, a division by zero or a long numeric is declined and evaluated row by
 //! row, which alone says whether a row gets that far. So AND, OR and CASE may evaluate all their arguments for all rows.
@@ -114,6 +114,15 @@ impl Operands<'_> {
         match (&expr.op, &expr.args[..]) {
             (Op::Not, [inner]) => not(&self.booleans(inner, levels)?).ok(),
             (Op::IsNull, [inner]) => is_null(&self.array(inner, levels)?).ok(),
+            (Op::Is(wanted), [inner]) => {
+                cmp::not_distinct(&self.booleans(inner, levels)?, &BooleanArray::new_scalar(*wanted)).ok()
+            }
+            (Op::Distinct, [left, right]) => {
+                let differs = self.compare(Comparison::NotEqual, left, right, levels)?;
+                let [left, right] = [left, right].map(|side| is_null(&self.array(side, levels)?).ok());
+                let one_is_null = cmp::neq(&left?, &right?).ok()?;
+                cmp::not_distinct(&or_kleene(&differs, &one_is_null).ok()?, &BooleanArray::new_scalar(true)).ok()
+            }
             (Op::And | Op::Or, [first, others @ ..]) => {
                 let connect = if expr.op == Op::And { and_kleene } else { or_kleene };
                 others.iter().try_fold(self.booleans(first, levels)?, |all, next| {

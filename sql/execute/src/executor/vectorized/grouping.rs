@@ -188,7 +188,7 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
             return Ok(id);
         }
         let id = self.expressions.new_column(value.ty.clone());
-        self.computed.push((id, self.expressions.lower(value, self.input.schema())?));
+        self.computed.push((id, self.expressions.lower(value)?));
         self.arguments.push((value.clone(), id));
         Ok(id)
     }
@@ -196,7 +196,7 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
     /// A new column that is identical where `value` is equal.
     fn add_key(&mut self, value: &Expr) -> Result<ColumnId> {
         let key = match is_groupable(value, self.input.schema()) {
-            true => self.expressions.lower(value, self.input.schema())?,
+            true => self.expressions.lower(value)?,
             false => self.expressions.function(value, true)?,
         };
         let id = self.expressions.new_column(value.ty.clone());
@@ -217,7 +217,7 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
 
         let mut results = Vec::new();
         for (id, result) in &self.results {
-            results.push((*id, self.expressions.lower(result, grouped.schema())?));
+            results.push((*id, self.expressions.lower(result)?));
         }
         with_columns(grouped, results)
     }

@@ -64,7 +64,6 @@ struct Side<'p> {
     rel: &'p PhysicalPlan,
     keys: &'p [Expr],
     rows: f64,
-    is_null_extended: bool,
 }
 
 pub(super) struct Lowering<'a, 'p> {
@@ -133,12 +132,12 @@ impl<'a, 'p> Lowering<'a, 'p> {
         let lowered = match &rel.node {
             PhysicalNode::Filter { conditions } => {
                 let input = below(parallelism)?;
-                let condition = self.expressions.lower(&Expr::connect(Op::And, conditions.clone()), input.schema())?;
+                let condition = self.expressions.lower(&Expr::connect(Op::And, conditions.clone()))?;
                 input.filter(condition)?
             }
             PhysicalNode::Map { values: list } => {
                 let input = below(parallelism)?;
-                let computed = list.iter().map(|(id, expr)| Ok((*id, self.expressions.lower(expr, input.schema())?)));
+                let computed = list.iter().map(|(id, expr)| Ok((*id, self.expressions.lower(expr)?)));
                 let computed = computed.collect::<Result<_>>()?;
                 with_columns(input, computed)?
             }
@@ -226,9 +225,9 @@ impl<'a, 'p> Lowering<'a, 'p> {
     fn join(&mut self, rel: &'p PhysicalPlan, kind: JoinKind, probing: Parallelism) -> Result<LogicalPlanBuilder> {
         let (conditions, probed) = rel.inputs[1].unfiltered();
         let PhysicalNode::Probe(probe) = &probed.node else { unreachable!("only hash joins are vectorized") };
-        let side = |rel, keys, is_null_extended| Side { rel, keys, rows: rel.rows, is_null_extended };
-        let left = side(&rel.inputs[0], &probe.values[..], false);
-        let right = side(&probed.inputs[0], &probe.keys[..], kind == JoinKind::Left);
+        let side = |rel, keys| Side { rel, keys, rows: rel.rows };
+        let left = side(&rel.inputs[0], &probe.values[..]);
+        let right = side(&probed.inputs[0], &probe.keys[..]);
         let kind = match kind {
             JoinKind::Left => JoinType::Left,
             JoinKind::Semi => JoinType::LeftSemi,
@@ -260,11 +259,7 @@ impl<'a, 'p> Lowering<'a, 'p> {
     }
 
     fn side(&mut self, side: &Side<'p>, parallelism: Parallelism) -> Result<LogicalPlanBuilder> {
-        let outer = self.expressions.is_null_extended;
-        self.expressions.is_null_extended |= side.is_null_extended;
-        let plan = level(|| self.lower(side.rel, parallelism));
-        self.expressions.is_null_extended = outer;
-        plan
+        level(|| self.lower(side.rel, parallelism))
     }
 
     /// Adds key columns to the build and the probe side, and filters to the probe side's scans.
