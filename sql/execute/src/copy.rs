@@ -12,6 +12,7 @@
 //! Sources: PostgreSQL 15 manual, COPY, "File Formats".
 
 mod binary;
+mod domains;
 mod fields;
 mod input;
 mod options;

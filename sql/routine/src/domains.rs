@@ -1,9 +1,6 @@
 //! Conversion to domains whose constraints call routines, which takes a statement.
 
-use sql_bind::Binder;
-use sql_catalog::pg_catalog::Context;
 use sql_error::SqlError;
-use sql_functions::FunctionContext;
 use sql_parser::plpgsql::NameConflict;
 use sql_types::{Datum, Type};
 
@@ -13,15 +10,12 @@ use crate::result::Fetch;
 use crate::statements::run_dynamic;
 use crate::values::convert;
 
-/// Whether a type is such a domain. Errors are left to the conversion.
-pub(crate) fn calls_routines(context: &Context, ty: &Type) -> bool {
-    let context = FunctionContext { catalog: &context.catalog, session: &context.session };
-    let constraints = || Binder::new(context, "", &[]).constraints_of(ty.declared()).ok().flatten();
-    ty.domain.is_some() && constraints().is_some_and(|constraints| constraints.calls_routines())
-}
-
-/// Converts a value to a domain.
+/// Converts a value to a domain, unless it already has that type.
 pub(crate) async fn cast<H: Host>(host: &mut H, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
+    if from.domain == to.domain {
+        return Ok(value);
+    }
+
     let context = host.context();
     let base = Type { domain: None, ..to.clone() };
     let value = convert(&context, value, from, &base)?;

@@ -24,7 +24,7 @@ use sql_parser::{Statement, TypeSyntax};
 use sql_types::{Datum, Type};
 
 use crate::frame::Frame;
-use crate::values::{fields_of, has_current_fields, variable_type};
+use crate::values::{fields_of, has_current_fields, has_routine_checks, variable_type};
 
 /// A bound simple expression. Its parameter numbers are variable indexes.
 pub(crate) struct SimpleExpr {
@@ -149,9 +149,11 @@ impl SimpleExpr {
             Op::Call(function) => draws_random |= function.volatility() >= Volatility::Volatile,
             _ => {}
         });
+        let is_checked = binder.is_checked(&expr) && has_routine_checks(context, &expr.ty);
+        let ty = if is_checked { expr.ty.clone() } else { fields_of(context, &columns).ok()?.first()?.ty.clone() };
         let simple = SimpleExpr {
             expr: Deep::new(statement.levels() + binder.view_levels, expr),
-            ty: fields_of(context, &columns).ok()?.first()?.ty.clone(),
+            ty,
             variables: binder.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
             draws_random,
             needs_session: AtomicBool::new(false),

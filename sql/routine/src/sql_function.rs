@@ -47,7 +47,7 @@ pub(crate) async fn run<H: Host>(
     let is_volatile = routine.volatility == RoutineVolatility::Volatile;
     let is_void = call.result.base == PgType::Void;
     let returns_rows = !is_void || is_plain_expression(routine, body);
-    let needs_cast = call.result.domain.is_some() && domains::calls_routines(&host.context(), &call.result);
+    let needs_cast = call.result.domain.is_some() && values::has_routine_checks(&host.context(), &call.result);
 
     let mut returned = KeptRows::new(host.state().memory);
     for index in 0..body.statements.len() {
@@ -125,7 +125,7 @@ async fn returned_values<H: Host>(
 ) -> Result<KeptRows, SqlError> {
     let context = host.context();
     let fields = result.fields.take().unwrap_or_default();
-    let needs_cast = call.result.domain.is_some() && domains::calls_routines(&context, &call.result);
+    let needs_cast = call.result.domain.is_some() && values::has_routine_checks(&context, &call.result);
     let is_by_name = converts_by_name(&context, call, &fields);
 
     let mut returned = KeptRows::new(host.state().memory);

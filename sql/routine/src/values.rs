@@ -31,9 +31,23 @@ pub(crate) fn void() -> Datum {
     Datum::Text(String::new())
 }
 
-/// The fields of a row with these columns.
+/// Whether a type is a domain whose constraints call routines. Errors are left to the conversion.
+pub(crate) fn has_routine_checks(context: &Context, ty: &Type) -> bool {
+    let context = FunctionContext { catalog: &context.catalog, session: &context.session };
+    let constraints = || Binder::new(context, "", &[]).constraints_of(ty.declared()).ok().flatten();
+    ty.domain.is_some() && constraints().is_some_and(|constraints| constraints.calls_routines())
+}
+
+/// The fields of a row with these columns. A stored value keeps such a domain, so that copying it runs no routine.
 pub(crate) fn fields_of(context: &Context, columns: &[Column]) -> Result<Arc<[Field]>, SqlError> {
     let ty = |column: &Column| {
+        let table = context.catalog.table(column.table_oid).filter(|table| !table.is_plain_view());
+        let stored = table.and_then(|table| table.column_by_id(column.column_number.try_into().ok()?));
+        if let Some(ty) =
+            stored.map(|stored| stored.full_type()).filter(|ty| ty.base == column.ty && has_routine_checks(context, ty))
+        {
+            return Ok(Type { collation: column.collation, ..ty });
+        }
         context
             .catalog
             .user_types()

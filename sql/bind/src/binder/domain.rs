@@ -52,25 +52,52 @@ impl Binder<'_> {
         if !to.collation.is_default() && !ty.has_explicit_collation {
             ty.collation = to.collation;
         }
-        match self.constraints_of(to.declared())? {
-            // As in PostgreSQL, a role that only copies a value does not run the domain's functions.
-            Some(constraints) if constraints.calls_routines() && self.is_stored_as(&value, to) => {
-                self.relabel(value, ty)
-            }
+        let all = self.constraints_of(to.declared())?;
+        match all.as_ref().and_then(|all| self.remaining_constraints(all, &value)) {
             Some(constraints) => {
                 self.calls_routines |= constraints.calls_routines();
                 Ok(Expr::new(Op::Constrain(constraints), vec![value], ty))
             }
-            None if to.domain.is_some() => self.relabel(value, ty),
+            None if all.is_some() || to.domain.is_some() => self.relabel(value, ty),
             None => Ok(value),
         }
     }
 
-    /// Whether a value is a stored column of this very type, and so was checked when it was written.
-    fn is_stored_as(&self, value: &Expr, ty: &Type) -> bool {
-        let origin = value.as_column().and_then(|id| self.columns.get(id)?.origin.as_ref());
-        let column = origin.filter(|(table, _)| !table.is_plain_view()).and_then(|(table, at)| table.columns.get(*at));
-        value.ty.declared() == ty.declared() && column.is_some_and(|own| own.full_type().declared() == ty.declared())
+    /// The constraints that a value has yet to pass. As in PostgreSQL, a role that only copies a value of a domain, by
+    /// itself or into a row, does not run the domain's functions.
+    fn remaining_constraints(&self, constraints: &Arc<Constraints>, value: &Expr) -> Option<Arc<Constraints>> {
+        if !constraints.calls_routines() {
+            return Some(constraints.clone());
+        }
+        if value.ty.declared() == constraints.ty && self.is_checked(value) {
+            return None;
+        }
+
+        let row = if matches!(value.op, Op::Cast(_)) { &value.args[0] } else { value };
+        if row.op != Op::Row {
+            return Some(constraints.clone());
+        }
+        let fields = constraints.fields.iter().filter_map(|(place, field)| match row.args.get(*place) {
+            Some(arg) => Some((*place, self.remaining_constraints(field, arg)?)),
+            None => Some((*place, field.clone())),
+        });
+        Some(Arc::new(Constraints { fields: fields.collect(), ..Constraints::clone(constraints) }))
+    }
+
+    /// Whether a value has passed the constraints of its type, when it was stored, assigned or cast.
+    pub fn is_checked(&self, value: &Expr) -> bool {
+        match value.op {
+            Op::Column(id) => {
+                let origin = self.columns.get(id).and_then(|column| column.origin.as_ref());
+                let stored =
+                    origin.filter(|(table, _)| !table.is_plain_view()).and_then(|(table, at)| table.columns.get(*at));
+                stored.is_some_and(|column| column.full_type().declared() == value.ty.declared())
+            }
+            // A routine's variable. A client's parameter has the base type.
+            Op::Param(_) => value.ty.domain.is_some(),
+            Op::Constrain(_) => true,
+            _ => false,
+        }
     }
 
     /// What the domains in a declared type demand; `None` if they demand nothing.

@@ -17,6 +17,7 @@ use sql_error::{SqlError, code, shortened};
 use sql_types::{Datum, Encoding, decode_binary, parse_text};
 
 use super::binary::{BinaryCutter, Tuple};
+use super::domains::{OmittedDomains, routine_checks};
 use super::fields::{Cutter, Field};
 use super::options::{CopyFormat, CopyOptions};
 use super::preamble::Preamble;
@@ -53,6 +54,7 @@ pub struct CopyIn {
     constraints: Vec<Option<Arc<Constraints>>>,
     /// Replaces `constraints` if any calls a routine, which cannot run during parsing.
     routine_checks: Option<Projection>,
+    omitted: OmittedDomains,
     new_rows: NewRows,
     /// WHERE, over a whole row.
     condition: Option<Projection>,
@@ -160,7 +162,8 @@ impl CopyIn {
         options: CopyOptions,
         load: Option<BulkLoad>,
     ) -> Result<CopyIn, SqlError> {
-        let new_rows = NewRows::bind(&table, &targets, running.functions())?;
+        let omitted = OmittedDomains::bind(&table, &targets, running.functions())?;
+        let new_rows = NewRows::bind(&table, &[&targets[..], &omitted.positions].concat(), running.functions())?;
         let mut binder = Binder::new(running.functions(), "", &[]);
         let constraints = targets.iter().map(|at| binder.constraints_of(table.columns[*at].full_type().declared()));
         let encoding = options.encoding.unwrap_or(running.view.types.style.encoding);
@@ -168,7 +171,8 @@ impl CopyIn {
 
         Ok(CopyIn {
             constraints: constraints.collect::<Result<_, _>>()?,
-            routine_checks: binder.calls_routines.then(|| domain_checks(binder, &table, &targets)).transpose()?,
+            routine_checks: routine_checks(&table, &targets, running.functions())?,
+            omitted,
             columns: targets.len(),
             format: options.format,
             header: options.header,
@@ -247,7 +251,8 @@ impl CopyIn {
     pub async fn go_on(&mut self, staged: Option<Arc<Table>>) -> Result<(), SqlError> {
         Shortcut::StagedCopy.reached_if(staged.is_some());
         if let Some(table) = staged {
-            self.new_rows = NewRows::bind(&table, &self.targets, self.running.functions())?;
+            let given = [&self.targets[..], &self.omitted.positions].concat();
+            self.new_rows = NewRows::bind(&table, &given, self.running.functions())?;
             self.load = BulkLoad::begin(&table, &self.running).await?;
             (self.table, self.is_staged) = (table, true);
         }
@@ -400,10 +405,11 @@ impl CopyIn {
     /// The rows of the lines just parsed that are to be written.
     async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<Admitted, SqlError> {
         let mut slice = TimeSlice::begin();
-        let given = match &self.routine_checks {
+        let mut given = match &self.routine_checks {
             Some(checks) => Box::pin(checks.apply(&self.running, given)).await?,
             None => given,
         };
+        Box::pin(self.omitted.append_to(&mut given, &self.table, &self.running)).await?;
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
         self.lines -= lines.len() as u64;
@@ -514,16 +520,6 @@ impl CopyIn {
         }
         Ok(row)
     }
-}
-
-/// Passes the values of the target columns through the constraints of their domains.
-fn domain_checks(mut binder: Binder<'_>, table: &Table, targets: &[usize]) -> Result<Projection, SqlError> {
-    let mut outputs = Vec::new();
-    for ty in targets.iter().map(|at| table.columns[*at].full_type()) {
-        let input = binder.unchecked_input(&ty);
-        outputs.push(binder.constrained(input, &ty)?);
-    }
-    Ok(Projection::new((0..targets.len()).collect(), outputs, &binder.columns))
 }
 
 impl std::fmt::Debug for CopyIn {

@@ -16,7 +16,7 @@ use super::Interpreter;
 use crate::expression::SimpleExpr;
 use crate::frame::Place;
 use crate::host::Host;
-use crate::values::{convert, evaluate, fields_of_type};
+use crate::values::{convert, evaluate, fields_of_type, has_routine_checks};
 use crate::{domains, local, user_casts};
 
 /// Whether a conversion may call routines, and so must go through [`Interpreter::checked`].
@@ -196,7 +196,7 @@ impl<H: Host> Interpreter<'_, H> {
             ty = to.base.into();
         }
 
-        if to.domain.is_none() || !domains::calls_routines(&self.context(), to) {
+        if to.domain.is_none() || !has_routine_checks(&self.context(), to) {
             return Ok((value, ty));
         }
         self.is_stale = true;

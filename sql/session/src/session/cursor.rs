@@ -18,6 +18,7 @@
 //!
 //! Source: the PostgreSQL 15 manual on these statements.
 
+mod fetcher;
 mod mark;
 mod portal;
 mod routine;
@@ -165,6 +166,8 @@ impl Session {
         let CursorPlan { options, query, columns, targets, .. } = plan;
         self.check_cursor_name(name)?;
         let mut running = Running { cursors: Vec::new(), ..self.running_plan(planned, params) };
+        let paced = (may_suspend && self.has_room_to_suspend()).then(|| fetcher::paced(query, &running)).flatten();
+        let query = paced.as_ref().unwrap_or(query);
         let streaming = self.open.cursors.values().filter(|cursor| cursor.rows.is_streaming()).count();
         let may_wait = may_suspend && streaming < STREAMING_MAX;
         // A query must not read on while its routine executes other statements.
