@@ -26,5 +26,5 @@ mod write;
 
 pub use estimate::rows_read;
 pub use optimizer::explain_logical;
-pub use planner::QueryPlan;
+pub use physical::QueryPlan;
 pub use write::{StepPlan, WritePlan};

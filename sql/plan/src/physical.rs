@@ -8,6 +8,7 @@ mod postpone;
 mod prune;
 
 pub(crate) use index_only::covering_index;
+pub use plan::query::{PlanId, QueryPlan, SharedCte};
 pub use plan::{CtePlan, NodeId, PhysicalNode, PhysicalPlan, Subplans};
 pub use sql_bind::tree::{Access, Bound, Equal, Path, Probe, Scan, SearchOperator, SetOperation};
 

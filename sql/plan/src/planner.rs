@@ -11,38 +11,13 @@ use sql_error::stack::level;
 use crate::logical::{Context, normalize};
 use crate::optimizer::{is_simple, optimize};
 use crate::physical::convert::Converter;
-use crate::physical::{self, PhysicalPlan, Subplans, Usage};
+use crate::physical::{self, QueryPlan, Usage};
 use crate::rules::{self, Query};
-
-/// A planned query.
-#[derive(Debug)]
-pub struct QueryPlan {
-    /// What gives its rows.
-    pub root: PhysicalPlan,
-    /// The plans of its subqueries.
-    pub subplans: Subplans,
-    /// What it gives for each row.
-    pub outputs: Vec<Expr>,
-    /// The statement's columns, by ID.
-    pub columns: Vec<ColumnInfo>,
-    /// Of all that it computes.
-    pub traits: Traits,
-}
 
 impl QueryPlan {
     /// Plans a bound query, whose statement has these columns.
     pub fn new(rel: Rel, outputs: Vec<Expr>, columns: Vec<ColumnInfo>) -> Arc<QueryPlan> {
         Self::plan(rel, outputs, columns, false)
-    }
-
-    /// The plan of one of its subqueries.
-    pub fn subplan(&self, subquery: &Subquery) -> &PhysicalPlan {
-        &self.subplans[&subquery.id]
-    }
-
-    /// A plan with the same columns and subqueries, for operators that were taken from this one.
-    pub fn part(&self, root: PhysicalPlan, outputs: Vec<Expr>, traits: Traits) -> QueryPlan {
-        QueryPlan { root, subplans: self.subplans.clone(), outputs, columns: self.columns.clone(), traits }
     }
 
     /// Plans the query that finds the rows which its statement locks and changes.
@@ -74,7 +49,14 @@ impl QueryPlan {
             .iter()
             .map(|(id, subquery)| (*id, Arc::new(converter.convert(subquery.rel.clone()))))
             .collect();
-        Arc::new(QueryPlan { root, subplans, outputs, columns: planner.context.take_columns(), traits })
+        Arc::new(QueryPlan {
+            root,
+            subplans,
+            outputs,
+            columns: planner.context.take_columns(),
+            traits,
+            ..QueryPlan::default()
+        })
     }
 }
 

@@ -14,8 +14,7 @@ use sql_bind::dml::{
 use sql_bind::tree::{Expr, Op, Traits};
 use sql_catalog::Table;
 
-use crate::physical::PhysicalNode;
-use crate::planner::QueryPlan;
+use crate::physical::{PhysicalNode, QueryPlan};
 
 /// A planned statement that modifies rows.
 pub struct WritePlan {

@@ -1,5 +1,7 @@
 //! The physical plan: a tree of operators, from which row cursors, DataFusion's operators and EXPLAIN are built.
 
+pub(super) mod query;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

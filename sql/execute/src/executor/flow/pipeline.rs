@@ -101,7 +101,14 @@ impl Pipeline {
         let width = self.types.last_key_value().map_or(0, |(id, _)| id + 1);
         let column = |id| self.types.get(&id).cloned().unwrap_or_else(|| PgType::Unknown.into()).into();
         let (root, columns) = (below.unwrap_or_default(), (0..width).map(column).collect());
-        Ok(QueryPlan { root, subplans: BTreeMap::new(), outputs: Vec::new(), columns, traits: Traits::default() })
+        Ok(QueryPlan {
+            root,
+            subplans: BTreeMap::new(),
+            outputs: Vec::new(),
+            columns,
+            traits: Traits::default(),
+            ..QueryPlan::default()
+        })
     }
 
     fn node(&self, step: &PipelineStep, table: &Arc<Table>) -> Result<PhysicalNode> {

@@ -1,0 +1,67 @@
+//! The plan of a statement, or of a part that the executor starts separately.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use sql_bind::ColumnInfo;
+use sql_bind::tree::{Expr, Subquery, Traits};
+
+use super::{PhysicalPlan, Subplans};
+
+/// A tree of operators with a projection above it.
+#[derive(Debug, Default)]
+pub struct QueryPlan {
+    /// The key of the state and statistics that outlive one execution.
+    pub id: PlanId,
+    /// Produces the rows.
+    pub root: PhysicalPlan,
+    /// The plans of its subqueries.
+    pub subplans: Subplans,
+    /// The select list or RETURNING list.
+    pub outputs: Vec<Expr>,
+    /// The statement's columns, by ID.
+    pub columns: Vec<ColumnInfo>,
+    /// The traits of its own expressions. Those of a mutation's input are not included.
+    pub traits: Traits,
+    /// The WITH items that all parts of the statement share. Each reads only earlier ones.
+    pub ctes: Vec<SharedCte>,
+}
+
+/// A WITH item that writes, or whose rows must be the same for several parts of a writing statement.
+#[derive(Clone, Debug)]
+pub struct SharedCte {
+    /// Its name in the statement.
+    pub name: String,
+    /// A query, or a mutation with its RETURNING list.
+    pub plan: Arc<QueryPlan>,
+    /// Whether the statement names it. If not, it runs only if it writes.
+    pub is_read: bool,
+    /// It is recursive or reads a recursive query, so it need not end.
+    pub is_recursive: bool,
+}
+
+/// Identifies a plan within the process. The default is a new ID.
+///
+/// A statement cannot number its own parts, because those for partitions and foreign keys are planned on first use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PlanId(u64);
+
+impl Default for PlanId {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        PlanId(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl QueryPlan {
+    /// The plan of one of its subqueries.
+    pub fn subplan(&self, subquery: &Subquery) -> &PhysicalPlan {
+        &self.subplans[&subquery.id]
+    }
+
+    /// A plan with the same columns and subqueries, for operators that were taken from this one.
+    pub fn part(&self, root: PhysicalPlan, outputs: Vec<Expr>, traits: Traits) -> QueryPlan {
+        let (subplans, columns) = (self.subplans.clone(), self.columns.clone());
+        QueryPlan { root, subplans, outputs, columns, traits, ..QueryPlan::default() }
+    }
+}
