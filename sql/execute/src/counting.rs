@@ -79,21 +79,32 @@ pub(crate) fn count_write(running: &Running, table: &Table, kind: Counter, rows:
     }
 }
 
-/// One run of a scan, which is counted when this is dropped.
+/// The work of a scan's reader, which is counted when this is dropped.
 pub(crate) struct ScanCount<'p> {
     running: &'p Running,
     scan: &'p Scan,
+    pub starts: u64,
+    /// The rows or index entries that storage returned, whether or not the query came to use them.
     pub rows: usize,
 }
 
 impl<'p> ScanCount<'p> {
     pub fn new(running: &'p Running, scan: &'p Scan) -> Self {
-        ScanCount { running, scan, rows: 0 }
+        ScanCount { running, scan, starts: 0, rows: 0 }
+    }
+}
+
+/// A copy counts only its own work.
+impl Clone for ScanCount<'_> {
+    fn clone(&self) -> Self {
+        Self::new(self.running, self.scan)
     }
 }
 
 impl Drop for ScanCount<'_> {
     fn drop(&mut self) {
-        count_scan(self.running, self.scan, 1, self.rows as u64);
+        if self.starts > 0 || self.rows > 0 {
+            count_scan(self.running, self.scan, self.starts, self.rows as u64);
+        }
     }
 }

@@ -97,20 +97,21 @@ impl IndexScan {
         Ok(self.take(if max_rows == 0 { usize::MAX } else { max_rows as usize }))
     }
 
-    /// The first half of [`IndexScan::next`]: reads on where all that was read is given out.
+    /// The first half of [`IndexScan::next`]: reads on where all that was read is given out. Returns the number of rows read.
     pub(crate) async fn fill(
         &mut self,
         transaction: &Transaction,
         max_rows: u64,
         max_bytes: u64,
-    ) -> Result<(), SqlError> {
+    ) -> Result<usize, SqlError> {
+        let mut rows = 0;
         let max_bytes = max_bytes.div_ceil(self.buckets.len().max(1) as u64);
         // Two statements that locked buckets side by side would each get some.
         for some in self.buckets.chunks_mut(if self.locks { 1 } else { BUCKETS_AT_ONCE }) {
             let reads: Vec<_> = some.iter_mut().map(|bucket| bucket.fill(transaction, max_rows, max_bytes)).collect();
-            futures::future::try_join_all(reads).await?;
+            rows += futures::future::try_join_all(reads).await?.into_iter().sum::<usize>();
         }
-        Ok(())
+        Ok(rows)
     }
 
     /// Bytes of the values that were read and not given out.
@@ -144,12 +145,12 @@ impl IndexScan {
 }
 
 impl Bucket {
-    /// Reads its next page, if the last one is used up.
-    async fn fill(&mut self, transaction: &Transaction, max_rows: u64, max_bytes: u64) -> Result<(), SqlError> {
-        let Some(rest) = self.rest.take_if(|_| self.rows.is_empty()) else { return Ok(()) };
+    /// Reads its next page, if the last one is used up. Returns the number of rows read.
+    async fn fill(&mut self, transaction: &Transaction, max_rows: u64, max_bytes: u64) -> Result<usize, SqlError> {
+        let Some(rest) = self.rest.take_if(|_| self.rows.is_empty()) else { return Ok(0) };
         let request = ScanRequest { max_rows, max_bytes, ..rest };
         let page = transaction.scan(&request).await?;
         (self.rows, self.rest) = (page.rows.into(), page.resume.map(|span| request.resumed(span)));
-        Ok(())
+        Ok(self.rows.len())
     }
 }

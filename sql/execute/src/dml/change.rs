@@ -133,10 +133,9 @@ impl ChangePlan {
                 !set.touches(key) && key.iter().all(|position| self.table.columns[*position].generated.is_none())
             });
         let (mut found, mut memory) = (Vec::new(), running.memory.nothing());
-        let mut count = crate::counting::ScanCount::new(running, scan);
+        reader.count_start();
         while !reader.is_done() {
             for stored in reader.next().await? {
-                count.rows += 1;
                 let Some(row) = self.select(stored, running)? else { continue };
                 if !stays_put {
                     memory.grow(COPIES * (row.key.len() + row_bytes(&row.old)))?;

@@ -26,6 +26,7 @@ use super::inverted::{Intersection, may_repeat_rows};
 use super::spans::Span;
 use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
+use crate::counting::ScanCount;
 use crate::index_scan::{BatchLimits, IndexScan, fill_together};
 use regions::{RegionSearch, split_whole_index};
 
@@ -79,6 +80,7 @@ pub struct Reader<'p> {
     page_rows: u64,
     page_bytes: u64,
     largest_page_bytes: u64,
+    count: ScanCount<'p>,
 }
 
 impl<'p> Reader<'p> {
@@ -129,7 +131,13 @@ impl<'p> Reader<'p> {
                 // Rows that are locked are about to be changed, for which they are held several times.
                 _ => PIECE_BYTES as u64,
             },
+            count: ScanCount::new(run.running, scan),
         })
+    }
+
+    /// Counts a start of the scan in the table's statistics. A reader that only prefetches has none.
+    pub(crate) fn count_start(&mut self) {
+        self.count.starts += 1;
     }
 
     fn options(&self) -> GetOptions {
@@ -233,7 +241,8 @@ impl<'p> Reader<'p> {
             span_bytes: Shortcut::ScanPages.page_bytes(LOOKUP_PAGE_BYTES as usize, 0) as u64,
             total_bytes: LOOKUP_BATCH_BYTES as u64,
         };
-        fill_together(scans, transaction, limits, shares_scans).await?;
+        let scanned = fill_together(scans, transaction, limits, shares_scans).await?;
+        readers[0].count.rows += scanned;
         let pages: Vec<_> = readers.iter_mut().map(|reader| reader.take_page()).collect::<Result<_>>()?;
 
         let keys: Vec<Bytes> = readers.iter().flat_map(|reader| reader.keys.iter().cloned()).collect();
@@ -262,7 +271,7 @@ impl<'p> Reader<'p> {
             self.begin_spans();
         }
         let most = self.page_rows.max(count as u64).min(u32::MAX.into());
-        self.scans[0].fill(self.transaction, most, PIECE_BYTES as u64).await?;
+        self.count.rows += self.scans[0].fill(self.transaction, most, PIECE_BYTES as u64).await?;
 
         let skipped = self.take_rows(count).len();
         self.page_rows = self.page_rows.saturating_sub(skipped as u64).max(1);
@@ -318,6 +327,7 @@ impl<'p> Reader<'p> {
 
     /// Takes up the next spans, while each is the key of a row, or while none is.
     fn begin_spans(&mut self) {
+        self.scanned_index = None;
         if self.table.is_regional() && self.page_rows == u64::MAX && !self.reverse {
             split_whole_index(self.table, &mut self.spans);
         }
@@ -358,7 +368,7 @@ impl<'p> Reader<'p> {
         let (transaction, most) = (self.transaction, self.entries_per_page());
         let share = self.page_bytes.div_ceil(count as u64);
         let fills: Vec<_> = self.scans.iter_mut().take(count).map(|scan| scan.fill(transaction, most, share)).collect();
-        try_join_all(fills).await?;
+        self.count.rows += try_join_all(fills).await?.into_iter().sum::<usize>();
         if !self.spans.is_empty() {
             // Each span gives a row at least, however wide.
             let is_large = self.scans.iter().map(IndexScan::held_bytes).sum::<u64>() > self.page_bytes;
@@ -437,6 +447,10 @@ impl<'p> Reader<'p> {
         let rows = Vec::from_iter(keys.zip(values).filter_map(|(key, value)| Some(KeyValue { key, value: value? })));
         if let Some(regions) = &mut self.regions {
             regions.note_found(None, &rows);
+        }
+        // A row that a scanned entry led to was counted with that entry.
+        if self.scanned_index.is_none() {
+            self.count.rows += rows.len();
         }
         rows
     }

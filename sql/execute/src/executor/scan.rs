@@ -17,7 +17,6 @@ use super::cursor::{Batches, Opened, Operator};
 use super::mode::LARGE_ROWS;
 use super::{Execution, Reader, Result, aside, aside_async};
 use crate::columns::BatchBuilder;
-use crate::counting::ScanCount;
 
 pub(super) async fn open<'p>(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     if let Some(assignment) = &run.assignment {
@@ -44,7 +43,6 @@ pub(super) struct TableScan<'p> {
     account: Option<Arc<Account>>,
     /// The number of rows in earlier pages.
     rows_passed: usize,
-    count: ScanCount<'p>,
     /// Reads the rest, once the scan has proved large.
     columns: Option<Box<ColumnScan<'p>>>,
 }
@@ -77,10 +75,11 @@ impl<'p> TableScan<'p> {
         rel: &'p PhysicalPlan,
         scan: &'p Scan,
         decoders: Arc<Decoders>,
-        reader: Reader<'p>,
+        mut reader: Reader<'p>,
         page: Vec<KeyValue>,
         run: &Execution<'p>,
     ) -> Self {
+        reader.count_start();
         let conditions = rel.unfiltered().0;
         TableScan {
             rel,
@@ -92,7 +91,6 @@ impl<'p> TableScan<'p> {
             at: 0,
             account: run.account.clone(),
             rows_passed: 0,
-            count: ScanCount::new(run.running, scan),
             columns: None,
         }
     }
@@ -108,7 +106,6 @@ impl<'p> TableScan<'p> {
         while left > 0 && self.reader.can_skip() {
             let skipped = aside_async(self.account.as_deref(), self.reader.skip(left)).await?;
             left -= skipped;
-            self.count.rows += skipped;
             if let Some(statistics) = &mut run.statistics {
                 statistics.entry(self.rel.id).or_default().rows_read += skipped as u64;
             }
@@ -163,7 +160,6 @@ impl<'p> TableScan<'p> {
     fn next_in_page(&mut self, run: &mut Execution<'p>) -> Result<Option<usize>> {
         while let Some(KeyValue { value, .. }) = self.page.get(self.at) {
             self.at += 1;
-            self.count.rows += 1;
             run.spend(value.len())?;
             if let Some(statistics) = &mut run.statistics {
                 statistics.entry(self.rel.unfiltered().1.id).or_default().rows_read += 1;

@@ -40,16 +40,17 @@ struct Group<'a, 'b> {
 }
 
 /// Fills scans that lock nothing and differ only in their spans. Clears `shares` if sharing served few of them.
+/// Returns the number of rows read.
 pub(crate) async fn fill_together(
     scans: Vec<&mut IndexScan>,
     transaction: &Transaction,
     limits: BatchLimits,
     shares: &mut bool,
-) -> Result<(), SqlError> {
+) -> Result<usize, SqlError> {
     let mut buckets: Vec<&mut Bucket> = scans.into_iter().flat_map(|scan| &mut scan.buckets).collect();
     buckets.retain(|bucket| bucket.needs_page());
     let count = buckets.len();
-    let mut bytes = 0;
+    let (mut rows, mut bytes) = (0, 0);
 
     for is_shared in [*shares, false] {
         if is_shared {
@@ -57,16 +58,19 @@ pub(crate) async fn fill_together(
         }
         for groups in group(&mut buckets, is_shared).chunks_mut(REQUESTS_MAX) {
             if bytes >= limits.total_bytes {
-                return Ok(());
+                return Ok(rows);
             }
             let reads: Vec<_> = groups.iter_mut().map(|group| group.read(transaction, limits)).collect();
-            bytes += try_join_all(reads).await?.into_iter().sum::<u64>();
+            for (group_rows, group_bytes) in try_join_all(reads).await? {
+                rows += group_rows;
+                bytes += group_bytes;
+            }
         }
 
         buckets.retain(|bucket| bucket.needs_page());
         *shares &= buckets.len() <= count / 2;
     }
-    Ok(())
+    Ok(rows)
 }
 
 /// REQUIRES: with `is_shared`, the buckets are sorted by their start keys.
@@ -95,11 +99,11 @@ fn group<'a, 'b>(mut buckets: &'a mut [&'b mut Bucket], is_shared: bool) -> Vec<
 }
 
 impl Group<'_, '_> {
-    /// Returns the number of bytes read.
-    async fn read(&mut self, transaction: &Transaction, limits: BatchLimits) -> Result<u64, SqlError> {
+    /// Returns the number of rows read, and of bytes kept.
+    async fn read(&mut self, transaction: &Transaction, limits: BatchLimits) -> Result<(usize, u64), SqlError> {
         if let [only] = &mut *self.members {
-            only.fill(transaction, limits.span_rows, limits.span_bytes).await?;
-            return Ok(only.rows.iter().map(size).sum());
+            let rows = only.fill(transaction, limits.span_rows, limits.span_bytes).await?;
+            return Ok((rows, only.rows.iter().map(size).sum()));
         }
 
         let count = self.members.len() as u64;
@@ -115,7 +119,7 @@ impl Group<'_, '_> {
                 bytes += member.rows.iter().map(size).sum::<u64>();
             }
         }
-        Ok(bytes)
+        Ok((page.rows.len(), bytes))
     }
 }
 
