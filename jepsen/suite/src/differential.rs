@@ -26,6 +26,9 @@ const STATEMENTS_A_SEED: u64 = 1_000;
 /// The same for queries on regional tables, where each scan asks all nodes.
 const REGIONAL_QUERIES_A_SEED: u64 = 300;
 
+/// The statements whose reads are compared: enough to tell a share of 99 % from one of 98 %.
+const MEASURED_STATEMENTS: u64 = 2_000;
+
 /// The programs that the suite runs.
 const SUITE_SEEDS: std::ops::RangeInclusive<u64> = 1..=12;
 
@@ -40,7 +43,8 @@ pub struct DifferentialArguments {
     /// The first seed, which the next ones follow; a random one if it is not given.
     #[arg(long)]
     seed: Option<u64>,
-    /// Generate only this kind of test. By default, each seed generates both.
+    /// Generate only this kind of test. By default, each seed generates queries and programs, and the first also compares
+    /// rows read, unless a mode is forced.
     #[arg(long, value_enum)]
     only: Option<Kind>,
     /// Run every eligible plan in this mode, and report how many random queries did.
@@ -71,7 +75,7 @@ pub struct DifferentialArguments {
     /// Read the grammar of programs from this directory instead of jepsen/programs.
     #[arg(long)]
     grammar: Option<PathBuf>,
-    /// Random queries for each seed. [default: 1000, or 300 with --regional]
+    /// Random queries for each seed. [default: 1000, or 300 with --regional, or 2000 for rows read]
     #[arg(long)]
     queries: Option<u64>,
     /// Use the nodes of a running `jepsen cluster` at these comma-separated loopback ports instead of a fresh cluster.
@@ -94,6 +98,10 @@ enum Kind {
     Queries,
     /// Scripts with DDL, roles, triggers and transactions.
     Programs,
+    /// One seed's statements over large, indexed tables. 99 % must read at most ten times PostgreSQL's rows, or under 100.
+    RowsRead,
+    /// The same for the statements of jepsen/applications, which are installed first.
+    ApplicationReads,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -132,14 +140,37 @@ pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
         return Ok(());
     }
     if let Some(postgres_port) = arguments.postgres_port {
-        return compare_seeds(arguments, first, &arguments.port, postgres_port).await;
+        return compare(arguments, first, &arguments.port, postgres_port).await;
     }
 
     on_own_cluster("differential", Cluster::start, async |cluster| {
         let postgres = start_postgres(cluster, "random").await?;
-        compare_seeds(arguments, first, &gateways(cluster), postgres.port()).await
+        compare(arguments, first, &gateways(cluster), postgres.port()).await
     })
     .await
+}
+
+async fn compare(arguments: &DifferentialArguments, first: u64, gateways: &[u16], postgres_port: u16) -> Result<()> {
+    if !matches!(arguments.only, Some(Kind::RowsRead | Kind::ApplicationReads)) {
+        compare_seeds(arguments, first, gateways, postgres_port).await?;
+        let is_special = arguments.regional || arguments.roles || arguments.force.is_some();
+        if is_special || arguments.only.is_some() || arguments.script.is_some() {
+            return Ok(());
+        }
+    }
+    ensure!(!arguments.regional, "rows read cannot be compared with --regional");
+
+    let is_generated = arguments.only != Some(Kind::ApplicationReads);
+    let mut command = drivers::command(if is_generated { "rows_read.py" } else { "application_reads.py" });
+    command.args([gateways[0], postgres_port].map(|port| port.to_string()));
+    if is_generated {
+        command.args([first, arguments.queries.unwrap_or(MEASURED_STATEMENTS)].map(|number| number.to_string()));
+        command.args(arguments.force.map(|mode| format!("--force={}", mode.name())));
+    }
+
+    let status = command.status().await.with_context(drivers::cannot_run)?;
+    ensure!(status.success(), "the comparison of answers and rows read failed");
+    Ok(())
 }
 
 async fn compare_seeds(
