@@ -49,6 +49,11 @@ impl KeyComparison {
         self.common.is_some()
     }
 
+    /// The type to which both values are converted, if they must be.
+    pub fn common_type(&self) -> Option<PgType> {
+        self.common
+    }
+
     /// Whether at most one referencing value matches a key, so that an index can find its rows. Many `bigint`s round to
     /// one `real`, for example.
     pub fn is_searchable(&self) -> bool {

@@ -236,6 +236,10 @@ shortcuts! {
     EarlyDeferredChecks = "early-deferred-checks",
     /// The events of a foreign key share one search for referring rows.
     ReferrerIndex = "referrer-index",
+    /// The searches and actions of a foreign key reuse their plans.
+    ForeignKeyPlans = "foreign-key-plans",
+    /// A foreign key joins many rows to its other table, instead of looking each key up.
+    ForeignKeyJoins = "foreign-key-joins",
     /// The sequence values of many rows are reserved together.
     SequenceBatches = "sequence-batches",
     /// A node reserves a block of a sequence's values.
