@@ -327,6 +327,56 @@ fn a_commit_checks_whole_tables_if_its_keys_exceed_the_disk_limit() {
 }
 
 #[test]
+fn rows_that_predate_an_unvalidated_key_fail_no_commit() {
+    with_sessions("children", async |statements, mut one, mut other| {
+        let tables = "CREATE TABLE words (word text PRIMARY KEY); INSERT INTO words VALUES (repeat('x', 30000));
+            CREATE TABLE uses (word text REFERENCES words); SET temp_file_limit = 0;
+            CREATE TABLE legacy AS SELECT 99 AS p; ALTER TABLE legacy ADD FOREIGN KEY (p) REFERENCES p NOT VALID;
+            CREATE TABLE notes (note text UNIQUE DEFERRABLE)";
+        run(&mut one, tables).await.expect("created");
+        run(&mut other, "SET session_replication_role = replica").await.expect("set");
+
+        let loses_keys = "INSERT INTO uses SELECT word FROM words, generate_series(1, 40)";
+        let writes_intents = format!("{loses_keys}; INSERT INTO notes VALUES (repeat('x', 3000))");
+        for (parent, end, expected) in [
+            (3, loses_keys, "ok"),
+            (1, loses_keys, "23503"),
+            (1, &writes_intents, "23503"),
+            (3, "ALTER TABLE legacy ALTER p TYPE bigint", "ok"),
+        ] {
+            run(&mut one, &format!("DELETE FROM legacy WHERE p < 99; {}", statements["reset"])).await.expect("reset");
+            run(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED; DELETE FROM p WHERE id = 1").await.expect("deleted");
+            run(&mut other, &format!("INSERT INTO legacy VALUES ({parent})")).await.expect("inserted");
+            assert_eq!(outcome(&mut one, &format!("{end}; SELECT FROM p; COMMIT")).await, expected, "{parent}, {end}");
+        }
+    });
+}
+
+/// The value is too large to announce, and the upsert's statement is held up before it writes its intents.
+#[test]
+fn an_upsert_that_no_lock_protects_must_be_retried() {
+    with_sessions("weak", async |_, mut one, mut other| {
+        run(&mut one, "CREATE TABLE notes (note text, EXCLUDE (note WITH =))").await.expect("created");
+        let insert = "INSERT INTO notes VALUES (repeat('x', 3000))";
+
+        for (level, expected) in [("READ COMMITTED", "40001"), ("REPEATABLE READ", "40001")] {
+            run(&mut other, "DELETE FROM notes; SELECT pg_advisory_lock(1)").await.expect("locked");
+            run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT FROM p")).await.expect("begun");
+
+            let upsert =
+                format!("DO $$BEGIN {insert} ON CONFLICT DO NOTHING; PERFORM pg_advisory_xact_lock(1); END$$; COMMIT");
+            let mut waiting = pin!(outcome(&mut one, &upsert));
+            timeout(PATIENCE, &mut waiting).await.expect_err("the advisory lock is taken");
+            run(&mut other, insert).await.expect("inserted");
+            run(&mut other, "SELECT pg_advisory_unlock(1)").await.expect("unlocked");
+
+            assert_eq!(waiting.await, expected, "{level}");
+            assert_eq!(outcome(&mut other, "SELECT count(*)::text FROM notes").await, "1");
+        }
+    });
+}
+
+#[test]
 fn a_deferred_check_accepts_a_parent_that_is_newer_than_the_snapshot() {
     with_sessions("children", async |statements, mut one, mut other| {
         let table = "CREATE TABLE late (id int REFERENCES p INITIALLY DEFERRED, tens int REFERENCES p (tens) INITIALLY DEFERRED)";

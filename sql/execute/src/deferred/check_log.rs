@@ -28,7 +28,8 @@ type Page = BTreeMap<usize, BTreeSet<Vec<u8>>>;
 pub(crate) struct CheckLog {
     /// Each with the catalog under which it was first logged.
     pub(crate) subjects: Vec<(Subject, Arc<Catalog>)>,
-    positions: BTreeMap<Subject, usize>,
+    /// The position of each subject, and the offset of its first record.
+    positions: BTreeMap<Subject, (usize, usize)>,
     /// A record has the offset of its end, the position of its subject, and its packed key.
     records: PagedBytes,
     /// The start and end of each run of records whose writes were undone.
@@ -48,7 +49,8 @@ impl CheckLog {
         catalog: &Arc<Catalog>,
         space: impl FnOnce() -> SpillSpace,
     ) {
-        let position = *self.positions.entry(subject).or_insert(self.subjects.len());
+        let start = self.mark();
+        let (position, _) = *self.positions.entry(subject).or_insert((self.subjects.len(), start));
         if position == self.subjects.len() {
             self.subjects.push((subject, catalog.clone()));
         }
@@ -56,7 +58,6 @@ impl CheckLog {
             return;
         }
 
-        let start = self.mark();
         self.records.push_number(0);
         self.records.push_number(position);
         key.iter().for_each(|value| pack(&mut self.records.tail, value));
@@ -80,6 +81,10 @@ impl CheckLog {
         if mark < end {
             self.undone.split_off(&mark);
             self.undone.insert(mark, end);
+
+            // Their catalogs may have DDL that is undone too.
+            self.positions.retain(|_, (_, first)| *first < mark);
+            self.subjects.truncate(self.positions.len());
         }
     }
 

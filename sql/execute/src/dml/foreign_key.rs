@@ -95,6 +95,17 @@ impl<'c> ForeignKey<'c> {
         Ok(violations)
     }
 
+    /// Those of these keys that the referenced table does not have.
+    pub(super) async fn without_parents<'k>(
+        &self,
+        running: &Running,
+        keys: &[&'k Row],
+    ) -> Result<Vec<&'k Row>, SqlError> {
+        let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
+        let found = are_there(running, &stored, ReadKind::Existence).await?;
+        Ok(keys.iter().zip(found).filter_map(|(key, is_there)| (!is_there).then_some(*key)).collect())
+    }
+
     /// The position of the first of these keys that is missing and that a row refers to.
     pub(super) async fn first_violated(
         &self,

@@ -1,11 +1,11 @@
 //! Repeats a transaction's constraint checks at its commit timestamp, after others have written to what they read.
 //!
-//! Unrelated writes then cost only time, and a violation that no lock has prevented is reported as such. The commit keeps
-//! its 40001 where the violation is not the true outcome: a referential action or ON CONFLICT would have handled the row.
+//! Unrelated writes then cost only time, and a violation that no lock has prevented is reported as such. If another
+//! attempt might [avoid it](Failure::Avoidable), the commit keeps its 40001.
 //!
 //! If the logged keys were lost, or DDL has made them meaningless, every row of their table is checked instead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -39,6 +39,20 @@ pub struct CommitChecks {
     failure: Mutex<Option<SqlError>>,
 }
 
+/// Why the repeated checks did not pass.
+enum Failure {
+    /// A violation that is the transaction's outcome, or an error of the check itself.
+    Error(SqlError),
+    /// A violation that a referential action or ON CONFLICT would have handled, or whose constraint is not final.
+    Avoidable,
+}
+
+impl From<SqlError> for Failure {
+    fn from(error: SqlError) -> Self {
+        if error.unfinished_change.is_some() { Failure::Avoidable } else { Failure::Error(error) }
+    }
+}
+
 impl CommitChecks {
     /// Hands the logged checks to their transaction. REQUIRES: it writes no more rows.
     pub fn attach(running: Running, sessions: Arc<dyn DetachedSessions>) -> Arc<Self> {
@@ -56,8 +70,8 @@ impl CommitChecks {
         failure.filter(|_| error.code == code::SERIALIZATION_FAILURE).unwrap_or(error)
     }
 
-    /// Fails with the first violation. Returns `false` if only another attempt can tell the outcome.
-    async fn repeat(&self, reader: Arc<Transaction>) -> Result<bool, SqlError> {
+    /// Fails with the first violation.
+    async fn repeat(&self, reader: Arc<Transaction>) -> Result<(), Failure> {
         let running = Running { transaction: reader, deferred: Arc::default(), ..self.running.clone() };
         let mut without_keys = BTreeSet::from_iter((0..self.log.subjects.len()).filter(|_| self.log.is_lost));
 
@@ -68,71 +82,57 @@ impl CommitChecks {
                 let keys = Vec::from_iter(&keys);
 
                 let (subject, logged_under) = &self.log.subjects[position];
-                let holds = match subject.check {
-                    Check::Exclusion => self.index_holds(&running, *subject, &keys).boxed().await?,
-                    _ => {
-                        let Some(key) = unchanged_key(*subject, logged_under, &running.catalog) else {
-                            without_keys.insert(position);
-                            continue;
-                        };
-                        foreign_key_holds(&running, &key, subject.check, &keys).boxed().await?
+                if subject.check == Check::Exclusion {
+                    self.check_entries(&running, *subject, &keys).boxed().await?;
+                } else if let Some(key) = unchanged_key(*subject, logged_under, &running.catalog) {
+                    // On either side, a violation is a child without a parent.
+                    if let Some(at) = key.first_violated(&running, Check::Reference, &keys).boxed().await? {
+                        let may_act = subject.check == Check::Removal;
+                        return Err(orphan(&key, may_act, key.violation(running.functions(), subject.check, keys[at])));
                     }
-                };
-                if !holds {
-                    return Ok(false);
+                } else {
+                    without_keys.insert(position);
                 }
             }
         }
 
-        self.tables_hold(&running, without_keys).boxed().await
+        self.check_tables(&running, without_keys).boxed().await
     }
 
     /// Checks all rows for the subjects at these positions of the log.
-    async fn tables_hold(&self, running: &Running, positions: BTreeSet<usize>) -> Result<bool, SqlError> {
-        let mut subjects = BTreeSet::new();
+    async fn check_tables(&self, running: &Running, positions: BTreeSet<usize>) -> Result<(), Failure> {
+        let mut subjects = BTreeMap::new();
         for position in positions {
             let (subject, logged_under) = &self.log.subjects[position];
-            if subject.check == Check::Exclusion {
-                subjects.insert(*subject);
-            } else {
-                subjects.extend(successors(*subject, logged_under, &running.catalog)?);
+            let current = match subject.check {
+                Check::Exclusion => vec![*subject],
+                _ => successors(*subject, logged_under, &running.catalog)?,
+            };
+            for subject in current {
+                subjects.entry(subject).or_insert_with(|| logged_under.clone());
             }
         }
 
-        for subject in subjects {
+        for (subject, logged_under) in subjects {
             let Some(table) = running.catalog.table(subject.table) else { continue };
             let mut rest = Some(scan_of(table, subject));
             while let Some(request) = rest {
-                let page = running.transaction.scan(&request).await?;
-                let holds = match self.rows_hold(running, subject, &page.rows).boxed().await {
-                    Err(error) if is_violation(&error) && !is_conclusive(&running.catalog, table, subject) => false,
-                    outcome => outcome?,
-                };
-                if !holds {
-                    return Ok(false);
+                let page = running.transaction.scan(&request).await.map_err(SqlError::from)?;
+                if subject.check == Check::Exclusion {
+                    let keys: Vec<Row> = page.rows.iter().map(|row| vec![Datum::Bytea(row.key.to_vec())]).collect();
+                    self.check_entries(running, subject, &Vec::from_iter(&keys)).boxed().await?;
+                } else {
+                    check_children(running, subject, &logged_under, &page.rows).boxed().await?;
                 }
                 rest = page.resume.map(|span| request.resumed(span));
             }
         }
-        Ok(true)
+        Ok(())
     }
 
-    async fn rows_hold(&self, running: &Running, subject: Subject, rows: &[KeyValue]) -> Result<bool, SqlError> {
-        if subject.check == Check::Exclusion {
-            let keys: Vec<Row> = rows.iter().map(|row| vec![Datum::Bytea(row.key.to_vec())]).collect();
-            return self.index_holds(running, subject, &Vec::from_iter(&keys)).await;
-        }
-
-        let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) else { return Ok(false) };
-        let mut keys = Vec::<Row>::new();
-        for row in rows {
-            keys.extend(key.key_of(running, &decode_row(key.table, &row.value)?)?);
-        }
-        foreign_key_holds(running, &key, subject.check, &Vec::from_iter(&keys)).await
-    }
-
-    async fn index_holds(&self, running: &Running, subject: Subject, keys: &[&Row]) -> Result<bool, SqlError> {
-        let Some(table) = running.catalog.table(subject.table) else { return Ok(true) };
+    /// Checks the rows with these keys against a unique index or an exclusion constraint.
+    async fn check_entries(&self, running: &Running, subject: Subject, keys: &[&Row]) -> Result<(), Failure> {
+        let Some(table) = running.catalog.table(subject.table) else { return Ok(()) };
         let has_expressions = Rules::bind(table, running.functions())?.has_virtual_columns();
         let outcome = if has_expressions || table.shadow().is_some() {
             let options = DetachedOptions {
@@ -154,8 +154,8 @@ impl CommitChecks {
         let ancestors = running.catalog.partition_ancestors(table);
         let is_upserted = ancestors.into_iter().chain([table]).any(|named| self.log.upserted.contains(&named.id));
         match outcome {
-            Err(error) if is_violation(&error) && (is_upserted || error.retry_after_change().is_some()) => Ok(false),
-            outcome => outcome.map(|()| true),
+            Err(error) if is_violation(&error) && is_upserted => Err(Failure::Avoidable),
+            outcome => Ok(outcome?),
         }
     }
 }
@@ -164,8 +164,9 @@ impl Recheck for CommitChecks {
     fn passes(&self, reader: Arc<Transaction>) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let error = match self.repeat(reader).await {
-                Ok(passes) => return passes,
-                Err(error) => error,
+                Ok(()) => return true,
+                Err(Failure::Error(error)) => error,
+                Err(Failure::Avoidable) => return false,
             };
 
             *self.failure.lock() = match error.code {
@@ -183,14 +184,45 @@ async fn check_index(running: &Running, subject: Subject, keys: &[&Row]) -> Resu
     first_conflict(running, subject, keys, false).await?.map_or(Ok(()), |(_, error)| Err(error))
 }
 
-/// Whether a violation in any row is the transaction's outcome. It is not if the row may be older than the constraint, or
-/// if an action would have changed it.
-fn is_conclusive(catalog: &Catalog, table: &Table, subject: Subject) -> bool {
-    if subject.check == Check::Exclusion {
-        return table.all_indexes().any(|index| index.id == subject.constraint && !index.is_invalid);
+/// Checks stored rows against a foreign key. Under NOT VALID, a key that is violated without the transaction's writes too
+/// does not count.
+async fn check_children(
+    running: &Running,
+    subject: Subject,
+    logged_under: &Arc<Catalog>,
+    rows: &[KeyValue],
+) -> Result<(), Failure> {
+    let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) else { return Ok(()) };
+    let mut keys = Vec::<Row>::new();
+    for row in rows {
+        // A key that is malformed by itself cannot be the result of a race.
+        keys.extend(key.key_of(running, &decode_row(key.table, &row.value)?).unwrap_or_default());
     }
-    let key = ForeignKey::of(catalog, subject.table, subject.constraint);
-    key.is_some_and(|key| !key.descriptor.not_valid && !key.has_actions())
+
+    let mut orphans = key.without_parents(running, &Vec::from_iter(&keys)).await?;
+    if key.descriptor.not_valid
+        && let Some(former) = ForeignKey::of(logged_under, subject.table, subject.constraint)
+    {
+        let transaction = running.transaction.without_own_writes();
+        let before = Running { transaction, catalog: logged_under.clone(), ..running.clone() };
+        let missing = former.by_key(&former.without_parents(&before, &orphans).await?);
+
+        let violated = Mutex::new(BTreeSet::new());
+        let note = |_, (_, values): (usize, &[Datum])| {
+            violated.lock().insert(former.comparable(values));
+            Ok(None::<()>)
+        };
+        former.referring_rows(&before, &missing, note).await?;
+        orphans.retain(|values| !violated.lock().contains(&former.comparable(values)));
+    }
+
+    let Some(first) = orphans.first() else { return Ok(()) };
+    Err(orphan(&key, true, key.violation(running.functions(), Check::Reference, first)))
+}
+
+/// Classifies a foreign key's violation. The transaction `may_act` if it may have removed the parent.
+fn orphan(key: &ForeignKey<'_>, may_act: bool, error: SqlError) -> Failure {
+    if may_act && key.has_actions() { Failure::Avoidable } else { error.into() }
 }
 
 /// The rows that a constraint applies to. During a rewrite, it may belong to the table's new form.
@@ -219,6 +251,8 @@ fn successors(subject: Subject, logged_under: &Catalog, catalog: &Catalog) -> Re
     for table in logged_under.ids_with_partitions(subject.table).into_iter().filter_map(|id| catalog.table(id)) {
         for key in table.foreign_keys.iter().filter(|key| key.referenced_table == former.referenced.id) {
             let relies = match ForeignKey::of(logged_under, table.id, key.id) {
+                // A change of type adds the key anew, and its table lock has excluded races since.
+                Some(_) if key.not_valid && unchanged_key(subject, logged_under, catalog).is_none() => false,
                 Some(known) => key.id == subject.constraint || known.descriptor.parent.is_some(),
                 None => !key.not_valid,
             };
@@ -234,21 +268,6 @@ fn successors(subject: Subject, logged_under: &Catalog, catalog: &Catalog) -> Re
         }
     }
     Ok(found)
-}
-
-async fn foreign_key_holds(
-    running: &Running,
-    key: &ForeignKey<'_>,
-    check: Check,
-    keys: &[&Row],
-) -> Result<bool, SqlError> {
-    // On either side, a violation is a child without a parent.
-    let Some(at) = key.first_violated(running, Check::Reference, keys).await? else { return Ok(true) };
-    let error = key.violation(running.functions(), check, keys[at]);
-    if (check == Check::Removal && key.has_actions()) || error.retry_after_change().is_some() {
-        return Ok(false);
-    }
-    Err(error)
 }
 
 fn types_of(key: &ForeignKey<'_>) -> Vec<(PgType, PgType)> {

@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use kv_types::api::{Isolation, KvError, Refresh, RetryReason, TxnMeta};
 use shortcuts::Shortcut;
 
+use crate::buffer::WriteBuffer;
 use crate::checks::{CheckKind, Checked};
 use crate::mutation::{self, Mutant};
 use crate::transaction::refresh::Attempts;
@@ -34,6 +35,18 @@ impl Transaction {
     /// Lets the commit repeat outdated checks. Otherwise any write to what they have read fails it.
     pub fn set_recheck(&self, recheck: Weak<dyn Recheck>) {
         self.state.lock().recheck = Some(recheck);
+    }
+
+    /// For the reader of a [`Recheck`]: another that sees the data as a rollback would leave it.
+    pub fn without_own_writes(&self) -> Arc<Transaction> {
+        let meta = TxnMeta { sequence: 0, ..self.state.lock().meta.clone() };
+        let reader = self.reader_at_commit(&meta);
+        {
+            let mut state = reader.state.lock();
+            state.buffer = WriteBuffer::default();
+            state.statement_sequence = 0;
+        }
+        reader
     }
 
     /// Shows that the checks hold at the snapshot, which is where the commit is to be.
