@@ -103,6 +103,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-jobs",
             "sql-catalog",
             "sql-bind",
+            "sql-plan",
             "sql-pg-catalog",
             "sql-execute",
             "sql-schema",

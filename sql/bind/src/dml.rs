@@ -1,7 +1,7 @@
 //! Binds INSERT, UPDATE, DELETE and MERGE.
 //!
 //! ```text
-//!   sql_parser::dml::Dml ─▶ BoundStatement ┬ steps   WITH items that are executed separately
+//!   sql_parser::dml::Dml ─▶ BoundStatement ┬ ctes    WITH items that write, or that several parts read
 //!                                          └ body ─▶ BoundWrite ┬ source     a query that finds or produces the rows
 //!                                                               ├ action     assignments, defaults, the table's rules
 //!                                                               └ returning
@@ -36,6 +36,6 @@ pub use key_locks::lock_referenced;
 pub use partition_key::BoundPartitionKey;
 pub use row_exprs::RowExprs;
 pub use rules::{BoundRowCheck, BoundRules};
-pub use statement::{BoundBody, BoundStatement, BoundStep, resolve_statement};
+pub use statement::{BoundBody, BoundCte, BoundStatement, resolve_statement};
 pub use target::load_target;
 pub use triggers::BoundTriggers;

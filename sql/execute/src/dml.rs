@@ -1,9 +1,9 @@
 //! INSERT, UPDATE, DELETE, MERGE: rows found, changed, checked, and written with their index entries.
 //!
 //! ```text
-//!   INSERT  values | query ─▶ defaults, casts ────────────┐
-//!   UPDATE  access | query ─▶ locked rows ─▶ assignments ─┼▶ rules ─▶ writer ─▶ pending ─▶ deferred
-//!   DELETE  access | query ─▶ locked rows ────────────────┘
+//!   INSERT  input ──────────▶ defaults, casts ────────────┐
+//!   UPDATE  input ──────────▶ locked rows ─▶ assignments ─┼▶ rules ─▶ writer ─▶ pending ─▶ deferred
+//!   DELETE  input ──────────▶ locked rows ────────────────┘
 //!
 //!   rules      of a row by itself: BEFORE triggers, generated columns, NOT NULL, CHECK, policies
 //!   writer     unique keys read, row and entries written
@@ -20,7 +20,7 @@ mod batching;
 mod blanks;
 mod built_in_trigger;
 pub mod bulk_load;
-pub mod change;
+mod change;
 mod computed;
 pub mod constraints;
 pub mod error_detail;
@@ -29,12 +29,12 @@ pub mod foreign_key;
 mod held_rows;
 pub mod insert;
 mod member;
-pub mod merge;
-pub mod modification;
+mod merge;
+mod operator;
 mod parent_key;
 pub mod partition_key;
 pub mod pending;
-mod policies;
+pub mod program;
 pub mod recheck;
 mod references;
 mod referential_action;

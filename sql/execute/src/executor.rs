@@ -50,6 +50,7 @@ mod sort;
 mod sorter;
 mod source;
 mod spans;
+mod stored_rows;
 mod subquery;
 mod sum;
 mod system_scan;
@@ -59,15 +60,16 @@ mod window;
 
 pub(crate) use demand::drains_step;
 pub use demand::{Demand, has_effects, has_effects_after_first_row};
-pub(crate) use explain::explain_rows;
-pub use explain::{analyze, explain};
+pub use explain::Explanation;
 pub(crate) use expression::all_hold;
 pub use flow::set_up_flow;
 pub use locking_cursor::{execute_locking, execute_locking_on_demand, reads_after_locking};
 pub(crate) use point::PointRead;
-pub use projection::Projection;
+pub use projection::project;
+pub(crate) use projection::{InitPlans, preview};
 pub use query::{execute, execute_for};
 pub use reader::Reader;
+pub(crate) use stored_rows::StoredRows;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -83,6 +85,7 @@ use sql_types::Datum;
 
 use crate::Running;
 use crate::engine::KeyFilter;
+use crate::profile::Recorder;
 use crate::spill::{SpillSpace, UNSPILLED_BYTES};
 use buffer::RowBuffer;
 
@@ -144,7 +147,7 @@ pub struct Execution<'p> {
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
     flow_failures: BTreeMap<NodeId, String>,
     /// For EXPLAIN ANALYZE, by operator.
-    statistics: Option<BTreeMap<NodeId, explain::Statistics>>,
+    statistics: Option<Recorder>,
 }
 
 impl<'p> Execution<'p> {
@@ -180,7 +183,7 @@ impl<'p> Execution<'p> {
             object_counts: None,
             assignment: None,
             flow_failures: BTreeMap::new(),
-            statistics: None,
+            statistics: running.profile.clone().map(|profile| Recorder::new(profile, plan.id)),
         }
     }
 
@@ -201,6 +204,13 @@ impl<'p> Execution<'p> {
             return interrupt::guarded(interrupt::check);
         }
         interrupt::check()
+    }
+
+    /// Adds the counts so far to the profile. The reader of a query on another thread may not wait for its end.
+    fn publish_statistics(&mut self) {
+        if let Some(statistics) = &mut self.statistics {
+            statistics.publish(&self.flow_failures);
+        }
     }
 
     fn is_over_budget(&self) -> bool {

@@ -127,6 +127,11 @@ impl PlanNode {
         PlanNode { node_type, title: node_type.to_owned(), ..PlanNode::default() }
     }
 
+    pub(crate) fn modify_table(verb: &str, table: &str) -> Self {
+        let operation = verb[..1].to_owned() + &verb[1..].to_lowercase();
+        PlanNode::new("ModifyTable").titled(operation.clone()).with("Operation", &operation).on(table)
+    }
+
     pub(crate) fn titled(self, title: String) -> Self {
         PlanNode { title, ..self }
     }
@@ -182,8 +187,7 @@ impl PlanNode {
 /// Puts the operator that writes rows, named by its statement's verb, above those that find them. `done` is how long the statement
 /// took, and how many rows it wrote.
 pub fn modifying(mut nodes: Vec<PlanNode>, verb: &str, table: &str, done: Option<(Duration, u64)>) -> Vec<PlanNode> {
-    let operation = verb[..1].to_owned() + &verb[1..].to_lowercase();
-    let mut node = PlanNode::new("ModifyTable").titled(operation.clone()).with("Operation", &operation).on(table);
+    let mut node = PlanNode::modify_table(verb, table);
     if let Some(source) = nodes.first_mut() {
         (source.relationship, node.guess) = ("Outer", Guess { rows: 0.0, width: 0, ..source.guess });
     }

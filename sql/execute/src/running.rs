@@ -23,7 +23,7 @@ use crate::deferred::{Check, DeferredChecks, Subject};
 use crate::engine::Engine;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
-use crate::plan_states::PlanStates;
+use crate::profile::Profile;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::SpillSpace;
 use crate::step_rows::{StepRows, TransitionRows};
@@ -127,8 +127,8 @@ pub struct Running {
     pub may_load: bool,
     /// The rows of its WITH queries that are executed apart from it.
     pub steps: Vec<Arc<StepRows>>,
-    /// The results of its subqueries that must run only once.
-    pub plan_states: Arc<PlanStates>,
+    /// Collects the statistics of its plans, under EXPLAIN ANALYZE.
+    pub profile: Option<Arc<Profile>>,
     /// The transition tables of the trigger whose function it is part of.
     pub transition: Option<Arc<TransitionRows>>,
     /// Who executes the routines that it calls; none unless it calls any.

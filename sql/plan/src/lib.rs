@@ -26,5 +26,4 @@ mod write;
 
 pub use estimate::rows_read;
 pub use optimizer::explain_logical;
-pub use physical::QueryPlan;
-pub use write::{StepPlan, WritePlan};
+pub use physical::{Projection, QueryPlan};

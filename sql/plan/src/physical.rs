@@ -8,7 +8,13 @@ mod postpone;
 mod prune;
 
 pub(crate) use index_only::covering_index;
+pub use plan::mutation::{
+    Action, ChangePlan, ConflictPlan, ConflictUpdate, MergeClause, Mutation, NewRowsPlan, ScanLocking, TargetRows,
+    TargetScan,
+};
+pub use plan::projection::Projection;
 pub use plan::query::{PlanId, QueryPlan, SharedCte};
+pub use plan::rules::{Computed, PartitionKey, RowCheck, RulesPlan, TriggersPlan};
 pub use plan::{CtePlan, NodeId, PhysicalNode, PhysicalPlan, Subplans};
 pub use sql_bind::tree::{Access, Bound, Equal, Path, Probe, Scan, SearchOperator, SetOperation};
 

@@ -1,158 +1,121 @@
-//! Plans INSERT, UPDATE, DELETE and MERGE: how the rows are found, and whether they may be processed in batches.
-//!
-//! PostgreSQL takes each row through all stages (source, defaults, BEFORE triggers, checks, write, RETURNING) before it
-//! fetches the next. A batch takes many rows through one stage at a time, which saves round trips. It is used only if
-//! no expression or trigger can tell the difference.
+//! Plans statements that write: a [`Mutation`] above the query that finds or produces its rows, RETURNING above that, and
+//! the WITH items that the parts of the statement share.
+
+mod batching;
+mod projection;
+mod rules;
+mod target;
 
 use std::sync::Arc;
 
-use shortcuts::Shortcut;
 use sql_bind::dml::{
-    BoundAction, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundStep, BoundWrite, MergeAction,
-    RowExprs,
+    BoundAction, BoundBody, BoundCte, BoundNewRows, BoundQuery, BoundStatement, BoundWrite, MergeAction, RowExprs,
 };
-use sql_bind::tree::{Expr, Op, Traits};
+use sql_bind::tree::{StepSource, Traits};
 use sql_catalog::Table;
+use sql_error::SqlError;
+use sql_functions::FunctionContext;
 
-use crate::physical::{PhysicalNode, QueryPlan};
+use crate::physical::{
+    Action, ChangePlan, ConflictPlan, MergeClause, Mutation, NewRowsPlan, NodeId, PhysicalNode, PhysicalPlan,
+    Projection, QueryPlan, SharedCte, TargetRows,
+};
+use projection::{project, unshared};
 
-/// A planned statement that modifies rows.
-pub struct WritePlan {
-    /// The target table.
-    pub table: Arc<Table>,
-    /// Produces the input of the action.
-    pub source: Arc<QueryPlan>,
-    /// Set if an UPDATE or DELETE locks its rows during the scan, rather than by key afterwards. Computes the assigned
-    /// values from a scanned row. The source then has no outputs.
-    pub direct: Option<RowExprs>,
-    /// Whether each row must be written before the next is processed.
-    pub is_row_by_row: bool,
-    /// Applied to each row of the source.
-    pub action: BoundAction,
-    /// The RETURNING clause.
-    pub returning: Option<BoundReturning>,
-}
-
-impl WritePlan {
-    /// Plans a bound statement.
-    pub fn new(BoundWrite { table, mut source, action, returning }: BoundWrite) -> Self {
-        let returning_has_effects = returning.as_ref().is_some_and(|returning| returning.values.has_side_effects());
-        let direct = if returning_has_effects { None } else { take_direct_values(&action, &mut source) };
-
-        let BoundQuery { rel, outputs, columns } = source;
-        let mut source = match action {
-            BoundAction::Insert { .. } => QueryPlan::new(rel, outputs, columns),
-            _ => QueryPlan::for_change(rel, outputs, columns),
-        };
-
-        let is_row_by_row = returning_has_effects || is_order_sensitive(&action, &source);
-        if is_row_by_row && (source.traits.has(Traits::EFFECTS) || returns_setting(&source)) {
-            // The source must compute each row only after the previous one has been written.
-            let plan = Arc::get_mut(&mut source).expect("a new plan is not shared");
-            plan.traits = plan.traits | Traits::SEES_WRITES;
+impl QueryPlan {
+    /// Plans a statement whose body or WITH clause writes.
+    pub fn of_statement(statement: BoundStatement) -> Arc<QueryPlan> {
+        let mut ctes = Vec::new();
+        for BoundCte { name, body, is_read, is_recursive } in statement.ctes {
+            let mut plan = plan_body(body);
+            if plan.mutation().is_none() && advances_effects(&plan, &ctes) {
+                plan.traits = plan.traits | Traits::VOLATILE | Traits::EFFECTS;
+            }
+            ctes.push(SharedCte { name, plan: Arc::new(plan), is_read, is_recursive });
         }
-        WritePlan { table, source, direct, is_row_by_row, action, returning }
+        Arc::new(QueryPlan { ctes, ..plan_body(statement.body) })
+    }
+
+    /// Plans the INSERT that fills the first columns of a new table from a query whose outputs have their types.
+    pub fn filling(
+        table: Arc<Table>,
+        input: Arc<QueryPlan>,
+        context: FunctionContext<'_>,
+    ) -> Result<Arc<QueryPlan>, SqlError> {
+        let new_rows = BoundNewRows::bind(&table, &table.visible_positions[..input.outputs.len()], context)?;
+        let action = Action::Insert { new_rows: NewRowsPlan::new(new_rows), conflict: None };
+
+        let ctes = input.ctes.clone();
+        let mutation = Mutation { table, input, action, is_row_by_row: false, returns_rows: false };
+        Ok(Arc::new(QueryPlan { ctes, ..with_returning(mutation, None) }))
     }
 }
 
-/// A planned [`BoundStep`].
-pub enum StepPlan {
-    /// A volatile or shared query.
-    Query(Arc<QueryPlan>),
-    /// Such a query that need not end.
-    Recursive(Arc<QueryPlan>),
-    /// INSERT, UPDATE or DELETE.
-    Write(Box<WritePlan>),
+fn plan_body(body: BoundBody) -> QueryPlan {
+    match body {
+        BoundBody::Query(query) => unshared(QueryPlan::new(query.rel, query.outputs, query.columns)),
+        BoundBody::Write(write) => plan_write(*write),
+    }
 }
 
-impl StepPlan {
-    /// Plans a WITH item.
-    pub fn new(step: BoundStep) -> Self {
-        match step {
-            BoundStep::Query(query) => StepPlan::Query(QueryPlan::new(query.rel, query.outputs, query.columns)),
-            BoundStep::Recursive(query) => StepPlan::Recursive(QueryPlan::new(query.rel, query.outputs, query.columns)),
-            BoundStep::Write(write) => StepPlan::Write(Box::new(WritePlan::new(*write))),
+fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite) -> QueryPlan {
+    let returning = returning.map(|returning| returning.values);
+    let returning_has_effects = returning.as_ref().is_some_and(RowExprs::has_side_effects);
+    let values = if returning_has_effects { None } else { target::take_values(&action, &mut source) };
+
+    let BoundQuery { rel, outputs, columns } = source;
+    let mut input = match action {
+        BoundAction::Insert { .. } => QueryPlan::new(rel, outputs, columns),
+        _ => QueryPlan::for_change(rel, outputs, columns),
+    };
+
+    let is_row_by_row = returning_has_effects || batching::is_order_sensitive(&action, &input);
+    if is_row_by_row && (input.traits.has(Traits::EFFECTS) || batching::returns_setting(&input)) {
+        // The input must compute each row only after the previous one has been written.
+        input = Arc::new(QueryPlan { traits: input.traits | Traits::SEES_WRITES, ..unshared(input) });
+    }
+
+    let action = plan_action(action, &input, values);
+    with_returning(Mutation { table, input, action, is_row_by_row, returns_rows: returning.is_some() }, returning)
+}
+
+/// `values` are the assigned values, if they were taken out of the input.
+fn plan_action(action: BoundAction, input: &QueryPlan, values: Option<RowExprs>) -> Action {
+    match action {
+        BoundAction::Insert { new_rows, conflict } => {
+            Action::Insert { new_rows: NewRowsPlan::new(*new_rows), conflict: conflict.map(ConflictPlan::new) }
+        }
+        BoundAction::Change { change, current_of, .. } => {
+            let scan = values.as_ref().and_then(|_| target::scan(&input.root, &change));
+            let values = values.filter(|_| change.assignments.is_some()).map(Projection::from);
+            Action::Change { change: ChangePlan::new(*change), target: TargetRows { current_of, values, scan } }
+        }
+        BoundAction::Merge(actions) => {
+            let clause = |action| match action {
+                MergeAction::Insert(new_rows) => MergeClause::Insert(NewRowsPlan::new(new_rows)),
+                MergeAction::Change(change) => MergeClause::Change(ChangePlan::new(change)),
+            };
+            Action::Merge(actions.into_iter().map(|(action, values)| (clause(action), values)).collect())
         }
     }
 }
 
-/// Moves the assigned values out of the source, if that is a simple scan. See [`WritePlan::direct`].
-fn take_direct_values(action: &BoundAction, source: &mut BoundQuery) -> Option<RowExprs> {
-    let BoundAction::Change { change, only_table: Some(inputs), .. } = action else { return None };
-
-    let values_depend_on_order =
-        source.outputs.iter().any(|value| value.traits.has(Traits::WAITS | Traits::EFFECTS) || reads_setting(value));
-    let needs_source_order = change.rules.is_order_sensitive() && values_depend_on_order;
-    // The conditions are evaluated over the stored row, so column IDs must equal positions.
-    let is_direct = inputs[0] == 0
-        && !needs_source_order
-        && !change.rules.table.is_plain_view()
-        && !source.rel.traits().has(Traits::WAITS | Traits::COSTLY | Traits::SYSTEM | Traits::VOLATILE)
-        && !source.outputs.iter().any(|value| value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES));
-
-    (is_direct && Shortcut::DirectChange.is_taken()).then(|| {
-        let outputs = std::mem::take(&mut source.outputs).split_off(change.rules.table.primary_positions.len());
-        RowExprs { inputs: inputs.clone(), computed: Vec::new(), outputs, columns: source.columns.clone() }
-    })
+fn with_returning(mutation: Mutation, returning: Option<RowExprs>) -> QueryPlan {
+    let rows = mutation.input.root.rows;
+    let node = PhysicalNode::Mutation(Arc::new(mutation));
+    match returning {
+        Some(returning) => project(node, rows, returning),
+        None => QueryPlan { root: PhysicalPlan { id: NodeId(1), ..PhysicalPlan::leaf(node) }, ..QueryPlan::default() },
+    }
 }
 
-/// Whether its values call `current_setting`. A trigger or the RETURNING list of an earlier row may change the result.
-fn returns_setting(source: &QueryPlan) -> bool {
-    let mut found = source.outputs.iter().any(reads_setting);
-    source.root.walk(&mut |part| {
-        if matches!(part.node, PhysicalNode::Values { .. } | PhysicalNode::Map { .. }) {
-            part.node.for_each_expr(|expr| found |= reads_setting(expr));
+/// Whether a query reads a WITH query that has side effects, and so causes them.
+fn advances_effects(plan: &QueryPlan, ctes: &[SharedCte]) -> bool {
+    let mut found = false;
+    plan.root.clone().filter(plan.outputs.clone()).walk_with_subplans(&plan.subplans, &mut |operator| {
+        if let PhysicalNode::Step { source: StepSource::Query(position), .. } = operator.node {
+            found |= ctes.get(position).is_some_and(|cte| cte.plan.has_optional_effects());
         }
     });
     found
-}
-
-fn reads_setting(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.walk(&mut |part| found |= matches!(&part.op, Op::Call(function) if function.name == "current_setting"));
-    found
-}
-
-fn is_order_sensitive(action: &BoundAction, source: &QueryPlan) -> bool {
-    match action {
-        BoundAction::Insert { new_rows, conflict } => {
-            let update = conflict.as_ref().and_then(|conflict| conflict.update.as_deref());
-            source.traits.has(Traits::SEES_WRITES)
-                || is_insert_sensitive(new_rows, source)
-                || update.is_some_and(is_upsert_sensitive)
-        }
-        BoundAction::Change { change, .. } => change.rules.is_order_sensitive(),
-        BoundAction::Merge(actions) => actions.iter().any(|(action, _)| match action {
-            MergeAction::Insert(new_rows) => is_insert_sensitive(new_rows, source),
-            MergeAction::Change(change) => change.rules.is_order_sensitive(),
-        }),
-    }
-}
-
-fn is_insert_sensitive(new_rows: &BoundNewRows, source: &QueryPlan) -> bool {
-    new_rows.rules.is_order_sensitive()
-        || new_rows.defaults.as_ref().is_some_and(|defaults| interfere(defaults, source))
-}
-
-fn is_upsert_sensitive(update: &BoundConflictUpdate) -> bool {
-    update.conditions.has_side_effects()
-        || update.values.has_side_effects()
-        || update.change.rules.is_order_sensitive()
-        || update.policies.as_ref().is_some_and(|policies| policies.condition.has_side_effects())
-}
-
-/// Whether the results of the two stages may depend on how their rows are interleaved.
-fn interfere(defaults: &RowExprs, source: &QueryPlan) -> bool {
-    if !defaults.has_side_effects() || !source.traits.has_side_effects() {
-        return false;
-    }
-
-    let sequences = drawn_sequences(&defaults.outputs).zip(drawn_sequences(&source.outputs));
-    source.root.traits().has(Traits::EFFECTS)
-        || sequences.is_none_or(|(one, other)| one.iter().any(|sequence| other.contains(sequence)))
-}
-
-/// The sequences that the expressions advance, if they have no other side effect.
-fn drawn_sequences(exprs: &[Expr]) -> Option<Vec<u32>> {
-    exprs.iter().filter(|expr| expr.traits.has(Traits::EFFECTS)).map(Expr::drawn_sequence).collect()
 }

@@ -14,9 +14,10 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table};
 use sql_error::{SqlError, code};
 use sql_execute::dml::partition_key::PartitionConstraint;
-use sql_execute::executor::Projection;
+use sql_execute::executor::project;
 use sql_execute::{Actor, Running};
 use sql_parser::{BoundClause, Statement};
+use sql_plan::Projection;
 use sqlparser::ast::Expr;
 
 use crate::context::Ddl;
@@ -126,7 +127,8 @@ async fn evaluate(
 ) -> Result<Constant, SqlError> {
     let projection = bind(&ddl.context(), statement, expr, column)?;
     let running = ddl.running_as(Actor::CurrentUser)?;
-    let rows = ddl.serve(running.routines.clone(), &[], Box::pin(projection.apply(&running, vec![Vec::new()]))).await?;
+    let rows =
+        ddl.serve(running.routines.clone(), &[], Box::pin(project(&projection, &running, vec![Vec::new()]))).await?;
     running.catalog.constant(&rows[0][0], column.ty)
 }
 

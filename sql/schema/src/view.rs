@@ -8,8 +8,7 @@ use sql_context::RunAs;
 use sql_error::stack::KEPT_LEVELS_MAX;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
-use sql_execute::dml::insert::InsertPlan;
-use sql_execute::dml::modification::{Modification, WithSteps};
+use sql_execute::dml::program::WriteProgram;
 use sql_parser::{KeptQuery, NewRelation, Statement};
 use sql_plan::QueryPlan;
 use sqlparser::ast::ObjectName;
@@ -165,9 +164,9 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
     used.push(table.id);
     running.routines = (calls_routines || table.calls_routines()).then(Arc::default);
     running.may_load = !is_eager && ddl.host.may_load(&table);
-    let insert = Modification::Insert(InsertPlan::of_query(table, source, running.functions())?);
-    let (routines, with) = (running.routines.clone(), WithSteps::default());
-    Ok(ddl.serve(routines, &used, with.modify(running, &insert)).await?.rows)
+    let insert = WriteProgram::new(QueryPlan::filling(table, source, running.functions())?);
+    let routines = running.routines.clone();
+    Ok(ddl.serve(routines, &used, insert.modify(running)).await?.rows)
 }
 
 /// Adds a query and its columns to a blank descriptor.

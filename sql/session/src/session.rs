@@ -179,6 +179,8 @@ pub struct Session {
     parameter_changes: Vec<(String, String)>,
     /// Of the EXPLAIN ANALYZE in hand, until it is known how its statement is committed.
     report: Option<sql_execute::report::Report>,
+    /// Set by EXPLAIN ANALYZE CREATE TABLE AS, to receive the operators that have filled the table.
+    analyzed_fill: Option<Vec<sql_execute::report::PlanNode>>,
     /// Whether the latest statement has committed changes, so that no later error may suggest a rollback.
     has_committed_writes: bool,
     /// Why the latest statement's commit failed, if [`Session::sync`] is to report that.
@@ -234,6 +236,7 @@ impl Session {
             listener: None,
             notices: Vec::new(),
             report: None,
+            analyzed_fill: None,
             has_committed_writes: false,
             commit_error: None,
             is_in_implicit_block: false,

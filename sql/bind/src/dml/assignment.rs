@@ -12,9 +12,10 @@ use crate::binder::{Binder, Clause, Written, is_default, normalize, row_fields};
 use crate::tree::{ColumnId, Columns, Expr};
 
 /// The column positions that receive the values of a SET clause.
+#[derive(Clone, Debug)]
 pub struct Assignments(Vec<Assigned>);
 
-#[derive(PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 enum Assigned {
     Column(usize),
     /// The value is the whole array or row, with its new parts.

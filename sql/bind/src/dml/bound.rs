@@ -108,6 +108,7 @@ pub struct BoundConflictUpdate {
 }
 
 /// WHERE CURRENT OF. The source compares the primary key with extra parameters, whose values the cursor supplies.
+#[derive(Clone, Debug)]
 pub struct CurrentOf {
     /// The cursor's name.
     pub cursor: String,

@@ -1,6 +1,9 @@
 //! A whole data-modifying statement, with its WITH clause.
 
+use std::sync::Arc;
+
 use sql_catalog::definition::Definition;
+use sql_context::Column;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::dml::{Body, Command, Dml, WithItem, Write};
@@ -15,28 +18,30 @@ use crate::tree::{RoutineCall, Traits};
 
 /// A bound statement whose body or WITH clause modifies rows.
 pub struct BoundStatement {
-    /// The WITH items that are executed separately, with their names. [`crate::tree::Node::Step`] indexes this list.
-    pub steps: Vec<(String, BoundStep)>,
-    /// The indexes of the steps whose rows nothing reads.
-    pub unread: Vec<usize>,
+    /// The WITH items that all parts of the statement share.
+    pub ctes: Vec<BoundCte>,
     /// The main statement.
     pub body: BoundBody,
+    /// The description of its rows, if it returns any.
+    pub columns: Option<Arc<[Column]>>,
 }
 
-/// A WITH item that is executed once, separately from its readers.
-pub enum BoundStep {
-    /// A query whose rows must be the same for all parts of the statement.
-    Query(Box<BoundQuery>),
-    /// Such a query that is recursive or may read a recursive one, and so need not end.
-    Recursive(Box<BoundQuery>),
-    /// INSERT, UPDATE or DELETE.
-    Write(Box<BoundWrite>),
+/// A WITH item that writes, or a query whose rows must be the same for all parts of the statement.
+pub struct BoundCte {
+    /// Its name in the statement.
+    pub name: String,
+    /// Its query or write.
+    pub body: BoundBody,
+    /// Whether the statement names it.
+    pub is_read: bool,
+    /// It is recursive or may read a recursive query, and so need not end.
+    pub is_recursive: bool,
 }
 
-/// The statement after the WITH clause.
+/// A WITH item, or the statement after the WITH clause.
 pub enum BoundBody {
     /// A query.
-    Query(Box<Query>),
+    Query(Box<BoundQuery>),
     /// INSERT, UPDATE, DELETE or MERGE.
     Write(Box<BoundWrite>),
 }
@@ -45,25 +50,38 @@ impl BoundStatement {
     /// Binds a top-level statement.
     pub fn bind(dml @ Dml { with, body }: &Dml, binder: &mut Binder<'_>) -> Result<Self, SqlError> {
         binder.has_steps = with.has_writes();
-        let mut steps = Vec::new();
+        let mut ctes = Vec::new();
         for item in binding_order(&with.items, with.is_recursive, WithItem::alias)? {
             match item {
                 WithItem::Write { alias, with, write } => {
-                    bind_write_item(alias, with.as_deref(), write, &mut steps, binder)?
+                    bind_write_item(alias, with.as_deref(), write, &mut ctes, binder)?
                 }
                 WithItem::Query(cte) => {
-                    bind_query_item(cte, with.is_recursive, is_shared(item, dml), &mut steps, binder)?;
+                    bind_query_item(cte, with.is_recursive, is_shared(item, dml), &mut ctes, binder)?;
                 }
             }
         }
 
-        let body = match body {
-            Body::Query(query) => BoundBody::Query(Box::new(binder.query(query)?)),
-            Body::Write(write) => BoundBody::Write(bind_write(write, binder)?),
+        let (columns, body) = match body {
+            Body::Query(query) => {
+                let Query { rel, outputs } = binder.query(query)?;
+                let outputs = binder.resolve_outputs(outputs)?;
+                (Some(binder.describe(&outputs)), query_body(Query { rel, outputs }, binder))
+            }
+            Body::Write(write) => {
+                let write = bind_write(write, binder)?;
+                (write.returning.as_ref().map(|returning| returning.columns.clone()), BoundBody::Write(write))
+            }
         };
 
-        Ok(BoundStatement { steps, unread: binder.finish_steps(), body })
+        binder.finish_steps().into_iter().for_each(|unread| ctes[unread].is_read = false);
+        Ok(BoundStatement { ctes, body, columns })
     }
+}
+
+fn query_body(Query { rel, outputs }: Query, binder: &Binder<'_>) -> BoundBody {
+    let outputs = outputs.into_iter().map(|output| output.expr).collect();
+    BoundBody::Query(Box::new(BoundQuery { rel, outputs, columns: binder.columns.clone() }))
 }
 
 /// Resolves a statement of a routine's standard body.
@@ -106,7 +124,7 @@ fn bind_write_item(
     alias: &ast::TableAlias,
     with: Option<&ast::With>,
     write: &Write,
-    steps: &mut Vec<(String, BoundStep)>,
+    ctes: &mut Vec<BoundCte>,
     binder: &mut Binder<'_>,
 ) -> Result<(), SqlError> {
     if matches!(write.command, Command::Merge(_)) {
@@ -118,13 +136,18 @@ fn bind_write_item(
         if let Some(with) = with {
             let is_shared = with.cte_tables.iter().any(|cte| reads_per_row(write, &normalize(&cte.alias.name)));
             for cte in binding_order(&with.cte_tables, with.recursive, |cte| &cte.alias)? {
-                bind_query_item(cte, with.recursive, is_shared, steps, binder)?;
+                bind_query_item(cte, with.recursive, is_shared, ctes, binder)?;
             }
         }
         binder.nested(|binder| bind_write(write, binder))
     })?;
-    binder.name_step(alias, steps.len(), write.returning.as_ref().map(|returning| returning.fields.clone()))?;
-    steps.push((normalize(&alias.name), BoundStep::Write(write)));
+    binder.name_step(alias, ctes.len(), write.returning.as_ref().map(|returning| returning.fields.clone()))?;
+    ctes.push(BoundCte {
+        name: normalize(&alias.name),
+        body: BoundBody::Write(write),
+        is_read: true,
+        is_recursive: false,
+    });
     Ok(())
 }
 
@@ -134,7 +157,7 @@ fn bind_query_item(
     cte: &ast::Cte,
     is_recursive: bool,
     is_shared: bool,
-    steps: &mut Vec<(String, BoundStep)>,
+    ctes: &mut Vec<BoundCte>,
     binder: &mut Binder<'_>,
 ) -> Result<(), SqlError> {
     let name = normalize(&cte.alias.name);
@@ -153,11 +176,9 @@ fn bind_query_item(
 
     binder.has_steps = true;
     let fields = query.outputs.iter().map(|out| Field { name: out.name.clone(), ty: out.expr.ty.clone() });
-    binder.name_step(&cte.alias, steps.len(), Some(fields.collect()))?;
-    let outputs = query.outputs.into_iter().map(|output| output.expr).collect();
-    let query = BoundQuery { rel: query.rel, outputs, columns: binder.columns.clone() };
-    let step = if is_recursive && reads_with && !locks { BoundStep::Recursive } else { BoundStep::Query };
-    steps.push((name, step(Box::new(query))));
+    binder.name_step(&cte.alias, ctes.len(), Some(fields.collect()))?;
+    let is_recursive = is_recursive && reads_with && !locks;
+    ctes.push(BoundCte { name, body: query_body(query, binder), is_read: true, is_recursive });
     Ok(())
 }
 

@@ -5,11 +5,12 @@ use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_plan::Projection;
 use sql_types::Datum;
 
 use crate::Running;
 use crate::actor::Actor;
-use crate::executor::Projection;
+use crate::executor::project;
 
 /// Checks values for the columns at these positions. `None` if no constraint calls a routine.
 pub(super) fn routine_checks(
@@ -56,7 +57,7 @@ impl OmittedDomains {
     pub async fn append_to(&self, rows: &mut [Row], table: &Table, running: &Running) -> Result<(), SqlError> {
         let Some(checks) = &self.checks else { return Ok(()) };
         let running = Actor::AtMostOwner(table).context(running)?;
-        let nulls = checks.apply(&running, vec![vec![Datum::Null; self.positions.len()]; rows.len()]).await?;
+        let nulls = project(checks, &running, vec![vec![Datum::Null; self.positions.len()]; rows.len()]).await?;
         rows.iter_mut().zip(nulls).for_each(|(row, nulls)| row.extend(nulls));
         Ok(())
     }

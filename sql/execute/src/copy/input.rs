@@ -14,6 +14,7 @@ use sql_context::interrupt::guarded;
 use sql_context::memory::{Hold, PIECE_BYTES};
 use sql_context::{Deadline, Row};
 use sql_error::{SqlError, code, shortened};
+use sql_plan::Projection;
 use sql_types::{Datum, Encoding, decode_binary, parse_text};
 
 use super::binary::{BinaryCutter, Tuple};
@@ -28,7 +29,7 @@ use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
 use crate::dml::routing::RoutedRow;
 use crate::dml::writer::Writer;
-use crate::executor::Projection;
+use crate::executor::{InitPlans, project};
 use crate::routines::Routines;
 
 /// Rows that are loaded at a time; and written, where there is no room for more.
@@ -406,7 +407,7 @@ impl CopyIn {
     async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<Admitted, SqlError> {
         let mut slice = TimeSlice::begin();
         let mut given = match &self.routine_checks {
-            Some(checks) => Box::pin(checks.apply(&self.running, given)).await?,
+            Some(checks) => Box::pin(project(checks, &self.running, given)).await?,
             None => given,
         };
         Box::pin(self.omitted.append_to(&mut given, &self.table, &self.running)).await?;
@@ -416,12 +417,12 @@ impl CopyIn {
         for (mut row, fields) in completed.into_iter().zip(lines) {
             self.lines += 1;
             if let Some(condition) = &self.condition
-                && Box::pin(condition.apply(&self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
+                && Box::pin(project(condition, &self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
             {
                 continue;
             }
             if let Some(router) = &self.new_rows.router {
-                let routed = Box::pin(router.admit(&self.running, rules, row))
+                let routed = Box::pin(router.admit(&self.running, rules, row, &mut InitPlans::default()))
                     .await
                     .map_err(|error| self.in_line(error, fields))?;
                 admitted.numbers.extend(routed.is_some().then_some(self.lines));

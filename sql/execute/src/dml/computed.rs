@@ -1,88 +1,34 @@
 //! Evaluates generated columns, index expressions and index predicates.
 
-use sql_bind::ColumnInfo;
 use sql_bind::index_functions::Reachable;
-use sql_bind::tree::{EvalContext, Expr, Op, Traits};
+use sql_bind::tree::EvalContext;
 use sql_catalog::{IndexDescriptor, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_types::{CastContext, Datum};
+use sql_plan::physical::Computed;
+use sql_types::Datum;
 use txn::LockStrength;
 
 use crate::codec::{index_entries, is_indexed};
-use crate::executor::Projection;
+use crate::executor::project;
 use crate::row_lock::are_identical;
 use crate::{Actor, Running};
 
-/// A column that is computed from the others in its row.
-#[derive(Debug)]
-pub(super) struct Computed {
-    pub position: usize,
-    /// Its column IDs are positions in the table.
-    pub value: Expr,
-    /// Evaluates `value` if that calls routines.
-    calls: Option<Projection>,
-    /// Set if `value` casts to a domain.
-    unchecked: Option<Box<Computed>>,
+/// Whether two rows differ in an input of a column.
+pub(super) fn inputs_differ(column: &Computed, old: &[Datum], new: &[Datum]) -> bool {
+    column.value.uses(|at| old.get(at).zip(new.get(at)).is_none_or(|(old, new)| !are_identical(old, new)))
 }
 
-impl Computed {
-    pub fn all(values: Vec<(usize, Expr)>, columns: &[ColumnInfo]) -> Vec<Computed> {
-        values.into_iter().map(|(position, value)| Computed::new(position, value, columns)).collect()
-    }
-
-    fn new(position: usize, value: Expr, columns: &[ColumnInfo]) -> Computed {
-        let unchecked = without_domain_checks(&value).map(|value| Box::new(Computed::new(position, value, columns)));
-        let projection = || Projection::new((0..columns.len()).collect(), vec![value.clone()], columns);
-        Computed { position, calls: value.traits.has(Traits::WAITS).then(projection), value, unchecked }
-    }
-
-    pub fn calls_routines(&self) -> bool {
-        self.calls.is_some()
-    }
-
-    pub fn checks_domain(&self) -> bool {
-        self.unchecked.is_some()
-    }
-
-    /// Itself, or its form for a row that has already passed its casts to domains.
-    pub fn form(&self, checks_domains: bool) -> &Computed {
-        self.unchecked.as_deref().filter(|_| !checks_domains).unwrap_or(self)
-    }
-
-    /// Whether two rows differ in one of its inputs.
-    pub fn has_other_inputs(&self, old: &[Datum], new: &[Datum]) -> bool {
-        self.value.uses(|at| old.get(at).zip(new.get(at)).is_none_or(|(old, new)| !are_identical(old, new)))
-    }
-
-    /// Computes the column and stores it in the row.
-    pub async fn fill(&self, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
-        row[self.position] = match &self.calls {
-            Some(calls) => Box::pin(calls.apply(running, vec![row.to_vec()])).await?.swap_remove(0).swap_remove(0),
-            None => {
-                let context = FunctionContext { session: &running.view.in_default_style(), ..running.functions() };
-                self.value.eval(&EvalContext { row, ..EvalContext::new(context) })?
-            }
-        };
-        Ok(())
-    }
-}
-
-/// The same value without its domain checks, if it has any.
-fn without_domain_checks(value: &Expr) -> Option<Expr> {
-    let mut has_check = false;
-    value.walk(&mut |part| has_check |= matches!(part.op, Op::Constrain(_)));
-
-    let mut value = has_check.then(|| value.clone())?;
-    value.walk_mut(&mut |part| {
-        if matches!(part.op, Op::Constrain(_)) {
-            part.op = Op::Cast(CastContext::Explicit);
+/// Computes a column and stores it in the row.
+pub(super) async fn fill(column: &Computed, running: &Running, row: &mut [Datum]) -> Result<(), SqlError> {
+    row[column.position] = match &column.calls {
+        Some(calls) => Box::pin(project(calls, running, vec![row.to_vec()])).await?.swap_remove(0).swap_remove(0),
+        None => {
+            let context = FunctionContext { session: &running.view.in_default_style(), ..running.functions() };
+            column.value.eval(&EvalContext { row, ..EvalContext::new(context) })?
         }
-        let rebuilt = Expr::new(part.op.clone(), std::mem::take(&mut part.args), part.ty.clone());
-        part.traits = rebuilt.traits;
-        part.args = rebuilt.args;
-    });
-    Some(value)
+    };
+    Ok(())
 }
 
 /// Whether the index entries of stored rows are computed as the table's owner rather than as the current user.

@@ -11,20 +11,20 @@ use sql_context::cpu::TimeSlice;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
-use sql_plan::QueryPlan;
+use sql_plan::physical::{Mutation, NewRowsPlan, Projection};
 use sql_types::row_bytes;
 
 use super::batching::is_row_error;
 use super::bulk_load::BulkLoad;
 use super::pending::Pending;
-use super::returning::Changed;
+use super::returning::Returning;
 use super::routing::{RoutedRow, Router};
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
 use super::upsert::OnConflict;
 use super::writer::Writer;
 use crate::codec::row_key;
-use crate::executor::{Projection, execute, has_effects};
+use crate::executor::{InitPlans, execute, has_effects, preview, project};
 use crate::{RowStream, Running};
 
 /// Whether so many rows, of so many bytes, are as many as are written at a time by a large statement: enough to be
@@ -33,14 +33,11 @@ pub(crate) fn are_many(rows: usize, bytes: usize) -> bool {
     rows >= Shortcut::GatheredInserts.batch_rows(16 * BATCH_ROWS) || bytes >= 4 << 20
 }
 
-/// Executes an INSERT. [`sql_plan::WritePlan`] describes the fields.
-pub struct InsertPlan {
-    pub(super) table: Arc<Table>,
-    pub(super) source: Arc<QueryPlan>,
-    pub(super) is_row_by_row: bool,
-    pub(super) new_rows: NewRows,
-    pub(super) conflict: Option<OnConflict>,
-    pub(super) returning: Option<Projection>,
+/// Executes an INSERT.
+pub(super) struct Insert {
+    pub plan: Arc<Mutation>,
+    pub new_rows: NewRows,
+    pub conflict: Option<OnConflict>,
 }
 
 /// Makes the rows of a table from the values of some of its columns.
@@ -56,18 +53,18 @@ pub struct NewRows {
 impl NewRows {
     /// For values of the columns at these positions.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        BoundNewRows::bind(table, given, context).map(Self::new)
+        BoundNewRows::bind(table, given, context).map(|bound| Self::new(&NewRowsPlan::new(bound)))
     }
 
-    pub(super) fn new(BoundNewRows { defaults, rules }: BoundNewRows) -> Self {
+    pub(super) fn new(NewRowsPlan { defaults, rules }: &NewRowsPlan) -> Self {
         let router = rules.hierarchy.clone().map(|hierarchy| Box::new(Router::new(hierarchy, false)));
-        NewRows { projection: defaults.map(Projection::from), rules: Rules::new(rules), router }
+        NewRows { projection: defaults.clone(), rules: Rules::new(rules.clone()), router }
     }
 
     /// Whole rows of the values that were given. Sequences are drawn from for the defaults.
     pub async fn complete(&self, running: &Running, given: Vec<Row>) -> Result<Vec<Row>, SqlError> {
         match &self.projection {
-            Some(projection) => projection.apply(running, given).await,
+            Some(projection) => project(projection, running, given).await,
             None => Ok(given),
         }
     }
@@ -77,10 +74,12 @@ impl NewRows {
         &self,
         running: &Running,
         given: Vec<Row>,
+        init_plans: &mut InitPlans,
     ) -> Result<(Vec<Row>, Option<SqlError>), SqlError> {
         let (mut admitted, mut slice) = (Vec::with_capacity(given.len()), TimeSlice::begin());
         for mut row in self.complete(running, given).await? {
-            match self.rules.admit(running, None, &mut row).await {
+            let admission = self.rules.try_admit(running, None, &mut row, init_plans).await;
+            match admission.and_then(|admission| self.rules.is_admitted(admission, running, &row)) {
                 Err(error) if is_row_error(&error) => return Ok((admitted, Some(error))),
                 is_wanted => admitted.extend(is_wanted?.then_some(row)),
             }
@@ -90,7 +89,7 @@ impl NewRows {
     }
 
     pub(super) fn has_order_sensitive_defaults(&self) -> bool {
-        self.projection.as_ref().is_some_and(|defaults| has_effects(defaults.plan()))
+        self.projection.as_ref().is_some_and(|defaults| has_effects(defaults))
     }
 
     /// How many rows are made at a time.
@@ -99,7 +98,7 @@ impl NewRows {
     }
 }
 
-impl InsertPlan {
+impl Insert {
     pub(super) fn has_triggers(&self) -> bool {
         self.all_rules().any(Rules::has_triggers)
     }
@@ -109,26 +108,25 @@ impl InsertPlan {
         std::iter::once(&self.new_rows.rules).chain(self.conflict.as_ref().and_then(OnConflict::rules_of_update))
     }
 
-    /// The INSERT that fills the first columns of a table with what a query gives, which is of their types.
-    pub fn of_query(table: Arc<Table>, source: Arc<QueryPlan>, context: FunctionContext<'_>) -> Result<Self, SqlError> {
-        let new_rows = NewRows::bind(&table, &table.visible_positions[..source.outputs.len()], context)?;
-        Ok(InsertPlan { table, source, new_rows, conflict: None, is_row_by_row: false, returning: None })
-    }
-
-    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
-        let (mut changed, mut slice) = (Changed::nothing(running), TimeSlice::begin());
+    pub(super) async fn execute(
+        &self,
+        running: &Running,
+        output: &mut Returning<'_>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        let mut slice = TimeSlice::begin();
         let rules = &self.new_rows.rules;
         for rules in self.all_rules() {
             rules.begin(running, pending).await?;
         }
-        let (mut stream, mut load) = (execute(&self.source, running).await?, None);
+        let (mut stream, mut load) = (execute(&self.plan.input, running).await?, None);
         while let Some(mut given) = stream.next().await? {
-            if running.may_load && changed.rows == 0 && self.conflict.is_none() {
-                load = Box::pin(BulkLoad::for_query(&self.table, running, &given)).await?;
+            if running.may_load && output.written == 0 && self.conflict.is_none() {
+                load = Box::pin(BulkLoad::for_query(&self.plan.table, running, &given)).await?;
             }
-            let batch_rows = if self.is_row_by_row { 1 } else { Shortcut::WriteBatches.batch_rows(BATCH_ROWS) };
-            let gathers = changed.rows > 0
-                && !self.is_row_by_row
+            let batch_rows = if self.plan.is_row_by_row { 1 } else { Shortcut::WriteBatches.batch_rows(BATCH_ROWS) };
+            let gathers = output.written > 0
+                && !self.plan.is_row_by_row
                 && load.is_none()
                 && self.conflict.is_none()
                 && running.routines.is_none()
@@ -138,24 +136,24 @@ impl InsertPlan {
             let mut batches = 0;
             while !given.as_slice().is_empty() {
                 // Not before the first row, whose triggers may take a lock that has to precede the locks of the rows.
-                if self.is_row_by_row && batches % BATCH_ROWS == 1 {
+                if self.plan.is_row_by_row && batches % BATCH_ROWS == 1 {
                     Box::pin(self.read_ahead(running, given.as_slice())).await?;
                 }
                 batches += 1;
 
                 let batch = given.by_ref().take(if gathers { usize::MAX } else { batch_rows }).collect();
                 if let Some(router) = &self.new_rows.router {
-                    self.route(running, router, batch, &mut changed, pending).boxed().await?;
+                    self.route(running, router, batch, output, pending).boxed().await?;
                     continue;
                 }
-                let (mut rows, rejection) = self.new_rows.admitted(running, batch).await?;
+                let (mut rows, rejection) = self.new_rows.admitted(running, batch, &mut pending.init_plans).await?;
                 match &self.conflict {
                     // Its triggers have taken them.
-                    None if self.table.is_plain_view() => {}
+                    None if self.plan.table.is_plain_view() => {}
                     None => {
                         // Only another part of the statement can come upon these rows.
                         for row in rows.iter().filter(|_| running.steps.iter().any(|step| !step.is_streamed())) {
-                            pending.touch(&row_key(&self.table, row)?)?;
+                            pending.touch(&row_key(&self.plan.table, row)?)?;
                         }
                         let mut writer = Writer::new(running, rules, pending);
                         match &mut load {
@@ -165,8 +163,8 @@ impl InsertPlan {
                     }
                     Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
                 }
-                changed.rows += rows.len() as u64;
-                changed.give(running, self.returning.as_ref(), rows, pending).await?;
+                output.written += rows.len() as u64;
+                output.push(running, rows).await?;
                 if let Some(load) = load.as_mut().filter(|_| rejection.is_some()) {
                     // A duplicate among the earlier rows takes precedence.
                     Box::pin(load.flush(running, rules)).await?;
@@ -181,7 +179,7 @@ impl InsertPlan {
         for rules in self.all_rules().rev() {
             rules.end(running, pending).await?;
         }
-        Ok(changed)
+        Ok(())
     }
 
     /// Writes a batch to the partitions of the table.
@@ -190,11 +188,12 @@ impl InsertPlan {
         running: &Running,
         router: &Router,
         given: Vec<Row>,
-        changed: &mut Changed,
+        output: &mut Returning<'_>,
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         let rows = self.new_rows.complete(running, given).await?;
-        let (mut rows, rejection) = router.admit_all(running, &self.new_rows.rules, rows).await?;
+        let (mut rows, rejection) =
+            router.admit_all(running, &self.new_rows.rules, rows, &mut pending.init_plans).await?;
         if let Some(conflict) = &self.conflict {
             rows = conflict.upsert_routed(running, rows, pending).await?;
         } else {
@@ -206,10 +205,10 @@ impl InsertPlan {
             router.insert(running, &mut rows, pending).await.0?;
         }
 
-        changed.rows += rows.len() as u64;
-        if self.returning.is_some() {
+        output.written += rows.len() as u64;
+        if self.plan.returns_rows {
             let rows = Vec::from_iter(rows.iter().map(RoutedRow::to_root));
-            changed.give(running, self.returning.as_ref(), rows, pending).await?;
+            output.push(running, rows).await?;
         }
         rejection.map_or(Ok(()), Err)
     }
@@ -218,7 +217,7 @@ impl InsertPlan {
     async fn read_ahead(&self, running: &Running, given: &[Row]) -> Result<(), SqlError> {
         let (Some(conflict), None) = (&self.conflict, &self.new_rows.router) else { return Ok(()) };
         let preview = |row: &Row| {
-            self.new_rows.projection.as_ref().map_or_else(|| row.clone(), |defaults| defaults.preview(running, row))
+            self.new_rows.projection.as_ref().map_or_else(|| row.clone(), |defaults| preview(defaults, running, row))
         };
         let rows = Vec::from_iter(given.iter().take(BATCH_ROWS).map(preview));
         conflict.prefetch(&running.transaction, &self.new_rows.rules, &rows).await

@@ -11,30 +11,25 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::dml::MergeAction;
 use sql_bind::tree::Traits;
-use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_plan::QueryPlan;
+use sql_plan::physical::{MergeClause, Mutation};
 use sql_types::Datum;
 
 use super::held_rows::HeldRows;
 use super::insert::NewRows;
 use super::pending::Pending;
-use super::returning::Changed;
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::Rules;
 use super::writer::{Entries, Writer};
 use crate::Running;
 use crate::executor::execute;
 
-/// Executes a MERGE. [`sql_plan::WritePlan`] describes the fields.
-pub struct MergePlan {
-    pub(super) table: Arc<Table>,
-    pub(super) source: Arc<QueryPlan>,
-    pub(super) is_row_by_row: bool,
-    pub(super) actions: Vec<(Action, Range<usize>)>,
+/// Executes a MERGE.
+pub(super) struct Merge {
+    pub plan: Arc<Mutation>,
+    pub actions: Vec<(Action, Range<usize>)>,
 }
 
 pub(super) enum Action {
@@ -42,26 +37,26 @@ pub(super) enum Action {
     Insert(Box<NewRows>),
 }
 
-impl MergePlan {
+impl Merge {
     pub(super) fn has_triggers(&self) -> bool {
         self.actions.iter().any(|(action, _)| action.rules().has_triggers())
     }
 
-    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<Changed, SqlError> {
+    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<u64, SqlError> {
         let mut actions = Vec::from_iter(self.actions.iter().map(|(action, _)| action));
         actions.sort_by_key(|action| action.trigger_order());
         for action in &actions {
             action.rules().begin(running, pending).await?;
         }
 
-        let (mut changed, mut held) = (Changed::nothing(running), HeldRows::new(true));
+        let mut held = HeldRows::new(true);
         let outcome = self.write_source(running, &mut held, pending).await;
-        changed.rows = held.finish(running, outcome, pending).await?;
+        let written = held.finish(running, outcome, pending).await?;
 
         for action in actions.iter().rev() {
             action.rules().end(running, pending).await?;
         }
-        Ok(changed)
+        Ok(written)
     }
 
     async fn write_source(
@@ -70,8 +65,8 @@ impl MergePlan {
         held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<u64, SqlError> {
-        let mut stream = execute(&self.source, running).await?;
-        if self.source.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
+        let mut stream = execute(&self.plan.input, running).await?;
+        if self.plan.input.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
             let mut count = 0;
             while let Some(mut rows) = stream.next().await? {
                 count += self.write(running, &mut rows, held, pending).await?;
@@ -80,7 +75,7 @@ impl MergePlan {
         }
 
         let (mut rows, _memory) = stream.keep(&running.memory).await?.into_parts();
-        if !self.is_row_by_row && !self.has_triggers() {
+        if !self.plan.is_row_by_row && !self.has_triggers() {
             self.group(&mut rows);
         }
         self.write(running, &mut rows, held, pending).await
@@ -115,7 +110,7 @@ impl MergePlan {
     ) -> Result<u64, SqlError> {
         let mut count = 0;
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
-            if self.is_row_by_row || self.has_triggers() {
+            if self.plan.is_row_by_row || self.has_triggers() {
                 self.lock_targets(running, rows).await?;
             }
             count += self.write_window(running, rows, held, pending).await?;
@@ -150,7 +145,7 @@ impl MergePlan {
         held: &mut HeldRows,
         pending: &mut Pending,
     ) -> Result<u64, SqlError> {
-        let batch_rows = if self.is_row_by_row { 1 } else { BATCH_ROWS };
+        let batch_rows = if self.plan.is_row_by_row { 1 } else { BATCH_ROWS };
         let batches: Vec<_> =
             rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| rows.chunks_mut(batch_rows)).collect();
 
@@ -161,14 +156,15 @@ impl MergePlan {
             match action {
                 Action::Insert(new_rows) if let Some(router) = &new_rows.router => {
                     let rows = new_rows.complete(running, values).await?;
-                    let (mut rows, rejection) = Box::pin(router.admit_all(running, &new_rows.rules, rows)).await?;
+                    let (mut rows, rejection) =
+                        Box::pin(router.admit_all(running, &new_rows.rules, rows, &mut pending.init_plans)).await?;
                     held.write(running, pending).await?;
                     Box::pin(router.insert(running, &mut rows, pending)).await.0?;
                     rejection.map_or(Ok(()), Err)?;
                     count += rows.len() as u64;
                 }
                 Action::Insert(new_rows) => {
-                    let (rows, rejection) = new_rows.admitted(running, values).await?;
+                    let (rows, rejection) = new_rows.admitted(running, values, &mut pending.init_plans).await?;
                     if !held.is_empty()
                         && Entries::of_insert(running, &new_rows.rules, &rows)?.is_blocked(&running.transaction).await?
                     {
@@ -207,10 +203,10 @@ fn affected_twice() -> SqlError {
 }
 
 impl Action {
-    pub fn new(bound: MergeAction) -> Self {
-        match bound {
-            MergeAction::Insert(new_rows) => Action::Insert(Box::new(NewRows::new(new_rows))),
-            MergeAction::Change(change) => Action::Change(Box::new(RowChange::new(change))),
+    pub fn new(clause: &MergeClause) -> Self {
+        match clause {
+            MergeClause::Insert(new_rows) => Action::Insert(Box::new(NewRows::new(new_rows))),
+            MergeClause::Change(change) => Action::Change(Box::new(RowChange::new(change))),
         }
     }
 

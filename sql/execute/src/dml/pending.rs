@@ -17,8 +17,9 @@ use txn::LockStrength;
 
 use super::parent_key::ParentKey;
 use crate::deferred::{Check, Checks, EventOrder, KeyedEvents, Subject};
+use crate::executor::InitPlans;
 use crate::routines::TriggerCall;
-use crate::step_rows::{StepProducer, TransitionRows};
+use crate::step_rows::TransitionRows;
 
 /// What a key takes in a set besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 64;
@@ -29,8 +30,8 @@ const BATCH_OVERHEAD_BYTES: usize = 1024;
 #[derive(Debug)]
 pub struct Pending {
     queue: Arc<Mutex<Queue>>,
-    /// Takes the rows of RETURNING, if the part is a WITH query that runs on demand.
-    pub(super) output: Option<StepProducer>,
+    /// The results of the uncorrelated subqueries in the part's policies, check options and ON CONFLICT clause.
+    pub(super) init_plans: InitPlans,
 }
 
 #[derive(Debug)]
@@ -132,7 +133,7 @@ impl Pending {
             skipped: BTreeMap::new(),
             held: memory.nothing(),
         };
-        Pending { queue: Arc::new(Mutex::new(queue)), output: None }
+        Pending { queue: Arc::new(Mutex::new(queue)), init_plans: InitPlans::default() }
     }
 
     /// Notes that ON CONFLICT has found no conflict on an exclusion constraint for a row that it inserts.
@@ -147,7 +148,7 @@ impl Pending {
 
     /// A handle for another part of the same statement.
     pub(super) fn share(&self) -> Self {
-        Pending { queue: self.queue.clone(), output: None }
+        Pending { queue: self.queue.clone(), init_plans: InitPlans::default() }
     }
 
     /// Draws an [`EventOrder::number`].

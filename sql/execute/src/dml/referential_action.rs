@@ -18,6 +18,7 @@ use sql_context::Row;
 use sql_context::activity::Activity;
 use sql_context::memory::Hold;
 use sql_error::{RetryScope, SqlError, code};
+use sql_plan::physical::{ChangePlan, Projection};
 use sql_types::{Datum, PgType};
 use txn::{Isolation, LockStrength, Timestamp};
 
@@ -28,7 +29,7 @@ use super::pending::{Pending, Removal};
 use super::row_change::{BATCH_ROWS, Found, RowChange};
 use crate::codec::row_key;
 use crate::deferred::{Check, Subject};
-use crate::executor::Projection;
+use crate::executor::project;
 use crate::row_lock::{are_identical, key_positions, table_of};
 use crate::{Actor, Running};
 
@@ -124,7 +125,8 @@ async fn change_referring_rows(
     let width = foreign_key.positions.len();
     let new_values = new_values(running, foreign_key, action, &set)?;
     let assignments = (!deletes).then(|| Assignments::of_columns(&set));
-    let change = RowChange::new(BoundChange::bind(table, assignments, running.functions())?).locking_assigned_keys();
+    let change = RowChange::new(&ChangePlan::new(BoundChange::bind(table, assignments, running.functions())?))
+        .locking_assigned_keys();
     let mut held = HeldRows::new(found.len() > 1);
     change.rules.begin(running, pending).await?;
     let leaves = foreign_key.leaves(&running.catalog)?;
@@ -137,7 +139,7 @@ async fn change_referring_rows(
         for rows in batch.chunks(if is_row_by_row { 1 } else { BATCH_ROWS }) {
             let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();
             if !deletes {
-                values = new_values.apply(running, values).await?;
+                values = project(&new_values, running, values).await?;
             }
             let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
             let mut locked = change.lock_found(running, wanted).await?;

@@ -1,10 +1,13 @@
-//! The result of a statement that modifies rows.
+//! The projection above a mutation, and the result of a statement that writes.
+
+use std::sync::Arc;
 
 use sql_context::Row;
 use sql_error::SqlError;
+use sql_plan::QueryPlan;
 
-use super::pending::Pending;
-use crate::executor::Projection;
+use crate::executor::InitPlans;
+use crate::step_rows::StepProducer;
 use crate::{KeptRows, Running};
 
 /// The row count and the returned rows.
@@ -16,26 +19,42 @@ pub struct Changed {
     pub returned: KeptRows,
 }
 
-impl Changed {
-    pub(super) fn nothing(running: &Running) -> Self {
-        Changed { rows: 0, returned: KeptRows::new(&running.memory) }
+/// Receives the rows of a mutation as they are written.
+pub(super) struct Returning<'p> {
+    /// The number of written rows.
+    pub written: u64,
+    /// `None` without a RETURNING clause.
+    plan: Option<&'p Arc<QueryPlan>>,
+    init_plans: InitPlans,
+    /// Takes the rows instead of `returned`, if the mutation is a WITH item that runs on demand.
+    reader: Option<&'p mut StepProducer>,
+    returned: KeptRows,
+}
+
+impl<'p> Returning<'p> {
+    pub fn new(plan: Option<&'p Arc<QueryPlan>>, reader: Option<&'p mut StepProducer>, running: &Running) -> Self {
+        Returning {
+            written: 0,
+            plan,
+            init_plans: InitPlans::default(),
+            reader,
+            returned: KeptRows::new(&running.memory),
+        }
     }
 
     /// Evaluates RETURNING for written rows.
-    pub(super) async fn give(
-        &mut self,
-        running: &Running,
-        returning: Option<&Projection>,
-        rows: Vec<Row>,
-        pending: &mut Pending,
-    ) -> Result<(), SqlError> {
-        let Some(returning) = returning else { return Ok(()) };
-        for row in Box::pin(returning.apply(running, rows)).await? {
-            match &mut pending.output {
-                Some(output) => Box::pin(output.push(row)).await?,
+    pub async fn push(&mut self, running: &Running, rows: Vec<Row>) -> Result<(), SqlError> {
+        let Some(plan) = self.plan else { return Ok(()) };
+        for row in Box::pin(self.init_plans.project(plan, running, rows)).await? {
+            match &mut self.reader {
+                Some(reader) => Box::pin(reader.push(row)).await?,
                 None => self.returned.push(row)?,
             }
         }
         Ok(())
+    }
+
+    pub fn finish(self) -> Changed {
+        Changed { rows: self.written, returned: self.returned }
     }
 }

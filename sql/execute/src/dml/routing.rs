@@ -11,15 +11,16 @@ use sql_catalog::partition_map::PartitionMap;
 use sql_context::Row;
 use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
+use sql_plan::physical::{PartitionKey, Projection};
 
 use super::batching::is_row_error;
 use super::member::{MemberLayout, PerTable, batches_by_table, observes_order};
-use super::partition_key::PartitionKey;
+use super::partition_key::partition_for;
 use super::pending::Pending;
 use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
-use crate::executor::Projection;
+use crate::executor::{InitPlans, project};
 
 /// Routes the rows of one statement.
 pub(crate) struct Router {
@@ -53,7 +54,13 @@ impl Router {
     }
 
     /// Finds the partition for a row of the named table, and applies its rules. `None` if a trigger skips the row.
-    pub async fn admit(&self, running: &Running, named: &Rules, mut row: Row) -> Result<Option<RoutedRow>, SqlError> {
+    pub async fn admit(
+        &self,
+        running: &Running,
+        named: &Rules,
+        mut row: Row,
+        init_plans: &mut InitPlans,
+    ) -> Result<Option<RoutedRow>, SqlError> {
         if !named.is_in_partition(running, &row).await? {
             return Err(named.partition_violation(running, &row));
         }
@@ -64,15 +71,16 @@ impl Router {
                 BoundPartitionKey::bind(&table, PartitionMap::new(context.catalog, &table)?, root, context)
                     .map(PartitionKey::new)
             })?;
-            table = key.partition_for(running, &row).await?;
+            table = partition_for(&key, running, &row).await?;
         }
 
         let partition = self.partitions.get_or_bind(table.id, || self.bind_partition(running, named, table.id))?;
         let mut row = Row::from_iter(root.visible_positions.iter().map(|at| std::mem::take(&mut row[*at])));
         if let Some(completion) = &partition.completion {
-            row = completion.apply(running, vec![row]).await?.swap_remove(0);
+            row = project(completion, running, vec![row]).await?.swap_remove(0);
         }
-        let is_wanted = partition.rules.admit(running, None, &mut row).await?;
+        let admission = partition.rules.try_admit(running, None, &mut row, init_plans).await?;
+        let is_wanted = partition.rules.is_admitted(admission, running, &row)?;
         Ok(is_wanted.then_some(RoutedRow { partition, row }))
     }
 
@@ -82,10 +90,11 @@ impl Router {
         running: &Running,
         named: &Rules,
         rows: Vec<Row>,
+        init_plans: &mut InitPlans,
     ) -> Result<(Vec<RoutedRow>, Option<SqlError>), SqlError> {
         let (mut admitted, mut slice) = (Vec::with_capacity(rows.len()), TimeSlice::begin());
         for row in rows {
-            match self.admit(running, named, row).await {
+            match self.admit(running, named, row, init_plans).await {
                 Err(error) if is_row_error(&error) => return Ok((admitted, Some(error))),
                 routed => admitted.extend(routed?),
             }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use sql_bind::dml::{Assignments, BoundChange};
+use sql_bind::dml::Assignments;
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_plan::physical::ChangePlan;
 use sql_types::Datum;
 use txn::{GetOptions, LockStrength, OwnWrites};
 
@@ -55,9 +56,9 @@ pub(super) struct Found {
 }
 
 impl RowChange {
-    pub fn new(BoundChange { assignments, rules }: BoundChange) -> Self {
+    pub fn new(ChangePlan { assignments, rules }: &ChangePlan) -> Self {
         let members = rules.hierarchy.clone().map(|hierarchy| Box::new(hierarchy::Members::new(hierarchy)));
-        RowChange { members, ..Self::in_table(Rules::new(rules), assignments) }
+        RowChange { members, ..Self::in_table(Rules::new(rules.clone()), assignments.clone()) }
     }
 
     fn in_table(rules: Rules, assignments: Option<Assignments>) -> Self {
@@ -202,13 +203,13 @@ impl RowChange {
             self.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
             let Some(Found { key, old, values }) = found.next() else { break };
             if let Some(policies) = &self.rules.old_row_policies {
-                Box::pin(policies.verify(running, &old)).await?;
+                Box::pin(self.rules.enforce(policies, running, &old, &mut pending.init_plans)).await?;
             }
 
             let mut values = values.into_iter();
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
-                (Some(new), _) => match self.rules.try_admit(running, Some(&old), new).await {
+                (Some(new), _) => match self.rules.try_admit(running, Some(&old), new, &mut pending.init_plans).await {
                     Err(error) if is_row_error(&error) => {
                         return Box::pin(self.update(running, changes, held, pending)).await.and(Err(error));
                     }

@@ -2,60 +2,49 @@
 
 mod hierarchy;
 
+use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use sql_bind::dml::BoundRules;
-use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::{CheckDescriptor, Hierarchy, IndexDescriptor, Table};
+use sql_bind::tree::EvalContext;
+use sql_catalog::{CheckDescriptor, IndexDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
+use sql_plan::physical::{Computed, Projection, RowCheck, RulesPlan};
 use sql_types::Datum;
 use txn::Rival;
 
-use super::computed::{Computed, check_enforceable, indexes_run_as_owner, verify_entries};
+use super::computed::{check_enforceable, fill, indexes_run_as_owner, inputs_differ, verify_entries};
 use super::partition_key::PartitionConstraint;
 use super::pending::Pending;
-use super::policies::RowCheck;
 use super::triggers::Triggers;
 use crate::codec::is_indexed;
-use crate::executor::Projection;
+use crate::executor::{InitPlans, project};
 use crate::mutation::{self, Mutant};
 use crate::regional::{is_unique_over_regions, rivals_of};
 use crate::{Actor, Running};
 
-/// The executable form of [`BoundRules`].
+/// Executes a [`RulesPlan`].
 #[derive(Debug)]
 pub struct Rules {
-    /// Whose they are.
-    pub table: Arc<Table>,
-    generated: Vec<Computed>,
-    /// See [`BoundRules::unaffected_generated`].
-    unaffected: Vec<usize>,
-    predicates: Vec<Computed>,
-    index_expressions: Vec<Computed>,
+    plan: Arc<RulesPlan>,
     /// The OID of a writer, and the result of [`indexes_run_as_owner`] for it.
     index_role: OnceLock<(u32, bool)>,
-    checks: Vec<(String, Expr)>,
-    /// Those that call routines.
-    waiting_checks: Vec<(String, Projection)>,
-    /// Those of the statement that they are for; none if it has none.
+    /// Fires the plan's triggers.
     pub(crate) triggers: Option<Triggers>,
-    /// The rules of the indexes and constraints that a job is adding or dropping.
+    /// Executes the plan's shadow rules.
     pub(super) shadow: Option<Box<Rules>>,
-    policies: Option<RowCheck>,
-    pub(super) old_row_policies: Option<RowCheck>,
-    /// Of the views that the rows are written through.
-    check_options: Vec<RowCheck>,
-    /// The positions of the columns that the statement names as targets.
-    pub(super) assigned: Vec<usize>,
-    region_inputs: Option<Vec<usize>>,
-    random_columns: Vec<usize>,
-    is_order_sensitive: bool,
-    /// See [`BoundRules::hierarchy`].
-    pub(super) hierarchy: Option<Arc<Hierarchy>>,
     partition_constraint: PartitionConstraint,
     /// Set if the statement names an ancestor of the table.
     named: Option<Box<hierarchy::NamedTable>>,
+}
+
+impl Deref for Rules {
+    type Target = RulesPlan;
+
+    fn deref(&self) -> &RulesPlan {
+        &self.plan
+    }
 }
 
 /// The outcome of applying the rules to a new row.
@@ -85,30 +74,16 @@ impl Rules {
         context: FunctionContext<'_>,
         is_wanted: impl Fn(&CheckDescriptor) -> bool,
     ) -> Result<Rules, SqlError> {
-        BoundRules::bind(table, context, is_wanted).map(Self::new)
+        BoundRules::bind(table, context, is_wanted).map(RulesPlan::new).map(Self::new)
     }
 
-    pub(super) fn new(bound: BoundRules) -> Rules {
+    pub(super) fn new(plan: Arc<RulesPlan>) -> Rules {
         Rules {
-            is_order_sensitive: bound.is_order_sensitive(),
-            unaffected: bound.unaffected_generated(),
-            table: bound.table,
-            generated: Computed::all(bound.generated, &bound.columns),
-            predicates: Computed::all(bound.predicates, &bound.columns),
-            index_expressions: Computed::all(bound.index_expressions, &bound.columns),
             index_role: OnceLock::new(),
-            checks: bound.checks,
-            waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
-            triggers: bound.triggers.map(Triggers::new),
-            shadow: bound.shadow.map(|shadow| Box::new(Rules::new(*shadow))),
-            policies: bound.policies.map(RowCheck::new),
-            old_row_policies: bound.old_row_policies.map(RowCheck::new),
-            check_options: bound.check_options.into_iter().map(RowCheck::new).collect(),
-            assigned: bound.assigned,
-            region_inputs: bound.region_inputs,
-            random_columns: bound.random_columns,
-            hierarchy: bound.hierarchy,
-            partition_constraint: PartitionConstraint::new(bound.partition_constraint),
+            triggers: plan.triggers.clone().map(Triggers::new),
+            shadow: plan.shadow.clone().map(|shadow| Box::new(Rules::new(shadow))),
+            partition_constraint: PartitionConstraint(plan.ancestor_keys.clone()),
+            plan,
             named: None,
         }
     }
@@ -171,18 +146,25 @@ impl Rules {
     /// # Errors
     /// As [`Rules::verify`]; 42501; 44000; what computing meets.
     pub async fn admit(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<bool, SqlError> {
-        match self.try_admit(running, old, row).await? {
+        let admission = self.try_admit(running, old, row, &mut InitPlans::default()).await?;
+        self.is_admitted(admission, running, row)
+    }
+
+    /// Whether an inserted row is to be written. Fails if it does not belong in the partition.
+    pub(super) fn is_admitted(&self, admission: Admission, running: &Running, row: &[Datum]) -> Result<bool, SqlError> {
+        match admission {
             Admission::OutsidePartition => Err(self.misplaced_insertion(running, row)),
             admission => Ok(admission == Admission::Admitted),
         }
     }
 
-    /// Like [`Rules::admit`], for a caller that can move the row to another partition.
+    /// Like [`Rules::admit`], for a statement, which may have policies and may move the row to another partition.
     pub(super) async fn try_admit(
         &self,
         running: &Running,
         old: Option<&[Datum]>,
         row: &mut [Datum],
+        init_plans: &mut InitPlans,
     ) -> Result<Admission, SqlError> {
         if let Some(triggers) = &self.triggers {
             self.generated.iter().for_each(|column| row[column.position] = Datum::Null);
@@ -196,18 +178,18 @@ impl Rules {
             return Ok(Admission::OutsidePartition);
         }
         if let Some(policies) = &self.policies {
-            Box::pin(policies.verify(running, row)).await?;
+            Box::pin(self.enforce(policies, running, row, init_plans)).await?;
         }
         self.verify(running, row).await?;
         check_enforceable(&self.table, old, row)?;
         if self.table.is_plain_view() {
             // Its INSTEAD OF triggers have written the row.
-            self.verify_check_options(running, row).await?;
+            self.verify_check_options(running, row, init_plans).await?;
         }
 
         // PostgreSQL computes no index entries for an update that leaves them alone.
         if self.indexes_call_routines()
-            && old.is_some_and(|old| !self.virtual_columns().any(|column| column.has_other_inputs(old, row)))
+            && old.is_some_and(|old| !self.virtual_columns().any(|column| inputs_differ(column, old, row)))
         {
             Box::pin(self.compute_virtual_as_owner(running, row)).await?;
         } else {
@@ -219,20 +201,47 @@ impl Rules {
     /// Computes the generated columns of a row, which may replace an old one.
     pub async fn generate(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<(), SqlError> {
         for column in &self.generated {
-            match old.filter(|old| self.unaffected.contains(&column.position) && !column.has_other_inputs(old, row)) {
+            match old.filter(|old| self.unaffected.contains(&column.position) && !inputs_differ(column, old, row)) {
                 Some(old) => row[column.position] = old[column.position].clone(),
-                None => column.fill(running, row).await?,
+                None => fill(column, running, row).await?,
             }
         }
         super::blanks::drop_if_gated(running, &self.table, row);
         Ok(())
     }
 
+    /// Fails with 42501 if a row violates row-level security policies.
+    pub(super) async fn enforce(
+        &self,
+        policies: &RowCheck,
+        running: &Running,
+        row: &[Datum],
+        init_plans: &mut InitPlans,
+    ) -> Result<(), SqlError> {
+        if self.satisfies(policies, running, row, init_plans).await? { Ok(()) } else { Err(policies.refusal.clone()) }
+    }
+
+    async fn satisfies(
+        &self,
+        check: &RowCheck,
+        running: &Running,
+        row: &[Datum],
+        init_plans: &mut InitPlans,
+    ) -> Result<bool, SqlError> {
+        let rows = vec![self.to_named(row.to_vec())];
+        Ok(init_plans.project(&check.condition, running, rows).await?[0] == [Datum::Bool(true)])
+    }
+
     /// Fails with 44000 if a row that has been written is not visible through a view WITH CHECK OPTION.
-    pub(super) async fn verify_check_options(&self, running: &Running, row: &[Datum]) -> Result<(), SqlError> {
+    pub(super) async fn verify_check_options(
+        &self,
+        running: &Running,
+        row: &[Datum],
+        init_plans: &mut InitPlans,
+    ) -> Result<(), SqlError> {
         for check in &self.check_options {
-            if let Some(error) = Box::pin(check.violation(running, row)).await? {
-                return Err(self.with_failing_row(error, row, running.functions()));
+            if !Box::pin(self.satisfies(check, running, row, init_plans)).await? {
+                return Err(self.with_failing_row(check.refusal.clone(), row, running.functions()));
             }
         }
         Ok(())
@@ -282,7 +291,7 @@ impl Rules {
     /// the expression fails.
     async fn fill_virtual(&self, running: &Running, row: &mut [Datum], checks_domains: bool) -> Result<(), SqlError> {
         for column in &self.predicates {
-            column.form(checks_domains).fill(running, row).await?;
+            fill(column.form(checks_domains), running, row).await?;
         }
 
         for column in &self.index_expressions {
@@ -292,7 +301,7 @@ impl Rules {
                 .iter()
                 .any(|index| self.is_part_of(column, index) && is_indexed(&self.table, index, row))
             {
-                column.form(checks_domains).fill(running, row).await?;
+                fill(column.form(checks_domains), running, row).await?;
             } else {
                 row[column.position] = Datum::Null;
             }
@@ -329,7 +338,7 @@ impl Rules {
 
     /// Makes [`Rules::admit`] keep the given values of the generated columns at the selected positions.
     pub fn keep_generated(&mut self, is_kept: impl Fn(usize) -> bool) {
-        self.generated.retain(|column| !is_kept(column.position));
+        Arc::make_mut(&mut self.plan).generated.retain(|column| !is_kept(column.position));
     }
 
     fn is_part_of(&self, column: &Computed, index: &IndexDescriptor) -> bool {
@@ -361,7 +370,7 @@ impl Rules {
             if !is_selected(check) {
                 continue;
             }
-            if Box::pin(check.apply(running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {
+            if Box::pin(project(check, running, vec![row.to_vec()])).await?[0] == [Datum::Bool(false)] {
                 return Err(self.check_violation(name, row, running.functions()));
             }
         }

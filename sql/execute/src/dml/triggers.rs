@@ -8,13 +8,14 @@ use sql_bind::dml::BoundTriggers;
 use sql_catalog::{BuiltInTrigger, Command, RoutineType, Table};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
+use sql_plan::physical::{Projection, TriggersPlan};
 use sql_types::{Datum, Field, RecordValue};
 
 use super::built_in_trigger;
 use super::pending::Pending;
 use super::search::values_at;
 use crate::Running;
-use crate::executor::Projection;
+use crate::executor::project;
 use crate::routines::{Invocation, TriggerCall};
 
 /// PostgreSQL enforces foreign keys by AFTER triggers whose names start with this, and fires triggers in name order.
@@ -48,7 +49,7 @@ impl Triggers {
         assigned: &[usize],
         context: FunctionContext<'_>,
     ) -> Result<Self, SqlError> {
-        BoundTriggers::bind(table, event, assigned, context).map(Self::new)
+        BoundTriggers::bind(table, event, assigned, context).map(TriggersPlan::new).map(Self::new)
     }
 
     /// Whether there is none.
@@ -56,8 +57,7 @@ impl Triggers {
         self.firing.is_empty()
     }
 
-    pub(super) fn new(BoundTriggers { table, event, assigned, firing }: BoundTriggers) -> Self {
-        let firing = firing.into_iter().map(|(place, condition)| (place, condition.map(Projection::from))).collect();
+    pub(super) fn new(TriggersPlan { table, event, assigned, firing }: TriggersPlan) -> Self {
         let hidden = Vec::from_iter(
             table.hidden_regions().map(|(_, column)| Field { name: column.name.clone(), ty: column.full_type() }),
         );
@@ -198,7 +198,7 @@ impl Triggers {
                     both[1][at] = both[0][at].clone();
                 }
             }
-            if condition.apply(running, vec![both.concat()]).await?[0] != [Datum::Bool(true)] {
+            if project(condition, running, vec![both.concat()]).await?[0] != [Datum::Bool(true)] {
                 return Ok(None);
             }
         }

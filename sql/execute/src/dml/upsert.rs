@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::{OptionFuture, join};
-use sql_bind::dml::BoundConflict;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_plan::physical::{ConflictPlan, Projection, RowCheck};
 use sql_types::Datum;
 use txn::{GetOptions, LockStrength, ReadKind, Transaction};
 
@@ -18,13 +18,11 @@ use super::exclusion::ExclusionCheck;
 use super::held_rows::HeldRows;
 use super::member::PerTable;
 use super::pending::Pending;
-use super::policies::RowCheck;
 use super::row_change::{Found, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
 use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
-use crate::executor::Projection;
 use regions::RegionalConflicts;
 
 pub(super) struct OnConflict {
@@ -33,7 +31,7 @@ pub(super) struct OnConflict {
     arbiters: Vec<u32>,
     /// None for DO NOTHING.
     update: Option<Update>,
-    /// See [`BoundConflict::uses_all_indexes`].
+    /// See [`ConflictPlan::uses_all_indexes`].
     uses_all_indexes: bool,
     /// The clause for each partition, if the table is partitioned.
     partitions: PerTable<OnConflict>,
@@ -49,18 +47,18 @@ struct Update {
 }
 
 impl OnConflict {
-    pub fn new(table: Arc<Table>, bound: BoundConflict) -> Self {
-        let update = bound.update.map(|update| Update {
-            conditions: update.conditions.into(),
-            values: update.values.into(),
-            change: RowChange::new(update.change).locking_assigned_keys(),
-            policies: update.policies.map(RowCheck::new),
+    pub fn new(table: Arc<Table>, plan: &ConflictPlan) -> Self {
+        let update = plan.update.as_ref().map(|update| Update {
+            conditions: update.conditions.clone(),
+            values: update.values.clone(),
+            change: RowChange::new(&update.change).locking_assigned_keys(),
+            policies: update.policies.clone(),
         });
         OnConflict {
             table,
-            arbiters: bound.arbiters,
+            arbiters: plan.arbiters.clone(),
             update,
-            uses_all_indexes: bound.uses_all_indexes,
+            uses_all_indexes: plan.uses_all_indexes,
             partitions: PerTable::default(),
         }
     }
@@ -115,23 +113,19 @@ impl OnConflict {
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
         refuse_second_change(&old_key, pending)?;
         if let Some(policies) = policies {
-            policies.verify(running, &old).await?;
+            rules.enforce(policies, running, &old, &mut pending.init_plans).await?;
         }
         let both: Row = rules.to_named(old.clone()).into_iter().chain(rules.to_named(row)).collect();
-        if !conditions.plan().outputs.is_empty()
-            && conditions
-                .apply(running, vec![both.clone()])
-                .await?
-                .iter()
-                .flatten()
-                .any(|holds| *holds != Datum::Bool(true))
-        {
+        let tested = if conditions.outputs.is_empty() { Vec::new() } else { vec![both.clone()] };
+        let verdicts = pending.init_plans.project(conditions, running, tested).await?;
+        if verdicts.iter().flatten().any(|holds| *holds != Datum::Bool(true)) {
             if running.is_one_of_several {
                 pending.skip(&old_key, change.strength())?;
             }
             return Ok(None);
         }
-        let found = Found { key: old_key, old, values: values.apply(running, vec![both]).await?.concat() };
+        let values = pending.init_plans.project(values, running, vec![both]).await?.concat();
+        let found = Found { key: old_key, old, values };
         // A WITH query that the expressions read may have changed the row meanwhile.
         refuse_second_change(&found.key, pending)?;
         let mut applied = change.apply_in_table(running, vec![found], true, &mut HeldRows::new(false), pending).await?;

@@ -287,7 +287,7 @@ impl<'a> Writer<'a> {
             key_events.note_references(old, new, self.pending)?;
             self.rules.capture(old, Some(new), self.pending)?;
             self.queue_triggers(Turn::AfterForeignKeys, old, Some(new)).await?;
-            self.rules.verify_check_options(self.running, new).await?;
+            self.rules.verify_check_options(self.running, new, &mut self.pending.init_plans).await?;
         }
 
         if let Some(references) =

@@ -6,23 +6,18 @@
 mod describe;
 mod expression;
 mod modes;
+mod statement;
+
+pub use statement::Explanation;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
 
-use futures::FutureExt;
 use sql_bind::tree::{ColumnId, Expr, Op, SetKind};
-use sql_context::interrupt;
-use sql_error::stack::{contained_async, level};
-use sql_plan::QueryPlan;
-use sql_plan::physical::{PhysicalNode, PhysicalPlan};
+use sql_error::stack::level;
+use sql_plan::physical::{NodeId, PhysicalNode, PhysicalPlan};
 
-use super::cursor::Cursor;
-use super::handoff::Handoff;
-use super::physical::Start;
-use super::{Demand, Execution, Result, query};
-use crate::Running;
+use super::Execution;
+use crate::profile::Statistics;
 use crate::report::{Actual, Constants, Guess, PlanNode, Property};
 
 /// What a row costs in an operator.
@@ -31,106 +26,10 @@ const ROW_COST: f64 = 0.01;
 /// The bytes that are guessed for a value whose length varies.
 const VARYING_WIDTH: usize = 32;
 
-/// What an operator did, over all the times that it ran.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Statistics {
-    loops: u32,
-    rows: u64,
-    /// Of a scan, before its conditions.
-    pub rows_read: u64,
-    /// Of those, how many came from the column cache.
-    pub rows_cached: u64,
-    /// How many threads a parallel scan had; at the top of what DataFusion executes, how many its joins and aggregates had.
-    pub workers: usize,
-    /// Of a distributed scan: how many flows ran on other nodes, and how much they sent.
-    pub remote_flows: usize,
-    pub bytes_received: u64,
-    /// At the top of a distributed plan: the most nodes that ran it at once, and the bytes that passed between them.
-    pub nodes: usize,
-    pub bytes_exchanged: u64,
-    /// Of a row operator that continued in DataFusion: after how many input rows.
-    pub overflowed_after: Option<usize>,
-    until_first: Duration,
-    total: Duration,
-}
-
-impl Statistics {
-    pub fn count(&mut self, is_first: bool, rows: usize, took: Duration) {
-        self.loops = self.loops.saturating_add(is_first.into());
-        self.rows += rows as u64;
-        self.until_first += took * u32::from(is_first);
-        self.total += took;
-    }
-
-    /// Takes back one loop and its rows, but not its time.
-    pub fn uncount(&mut self, rows: usize) {
-        self.loops = self.loops.saturating_sub(1);
-        self.rows -= rows as u64;
-    }
-}
-
-/// The operators of a plan, each before its inputs.
-pub fn explain(plan: &QueryPlan, running: &Running, constants: Constants) -> Vec<PlanNode> {
-    Execution::planned(running, plan, Demand::All).nodes(constants)
-}
-
-/// The same for a plan whose rows an UPDATE or DELETE reads directly.
-pub(crate) fn explain_rows(plan: &QueryPlan, running: &Running, constants: Constants) -> Vec<PlanNode> {
-    Execution::new(running, plan).nodes(constants)
-}
-
-/// Executes a plan. Returns its operators with what they did.
-///
-/// # Errors
-/// Whatever executing it meets.
-pub async fn analyze(plan: &Arc<QueryPlan>, running: &Running) -> Result<Vec<PlanNode>> {
-    let starts_here = !matches!(Start::of(plan, running, Demand::All), Start::QueryThread);
-    let handoff = Arc::new(Handoff::default());
-    let (plan, owned, shared) = (plan.clone(), running.clone(), handoff.clone());
-    let mut analysis = async move {
-        let mut run = query::movable(&plan, &owned, Demand::All, &shared);
-        if !starts_here {
-            run.leave_session_thread().await;
-        }
-        run.analyze().await
-    }
-    .boxed();
-    if starts_here && let Some(nodes) = handoff.poll_here(&mut analysis).await {
-        return nodes;
-    }
-
-    let (threads, levels) = (running.apart(), running.levels);
-    let apart = async move {
-        let work = threads.work(interrupt::current());
-        handoff.arrive(&work);
-        interrupt::scope(work, contained_async(levels, analysis)).await
-    };
-    running.apart().run(apart).await
-}
-
-impl Execution<'_> {
-    async fn analyze(&mut self) -> Result<Vec<PlanNode>> {
-        self.statistics = Some(BTreeMap::new());
-        let (plan, mut cursor) = (self.plan, Cursor::new(&self.plan.root));
-        while cursor.next(self).await? {
-            self.eval_all(&plan.outputs).await?;
-        }
-        interrupt::guarded(|| Ok(self.nodes(Constants::Shown)))
-    }
-
-    fn nodes(&self, constants: Constants) -> Vec<PlanNode> {
-        let mut printer =
-            Printer { run: self, constants, nodes: Vec::new(), printed: BTreeSet::new(), names: BTreeMap::new() };
-        printer.name_columns(&self.plan.root);
-        printer.operator(&self.plan.root, 0, false);
-        printer.nodes[0].output = self.plan.outputs.iter().map(|output| printer.list([output], "")).collect();
-        self.plan.outputs.iter().for_each(|output| printer.subplans(output, 1));
-        printer.nodes
-    }
-}
-
 struct Printer<'a, 'p> {
     run: &'a Execution<'p>,
+    /// Of all executions of the plan.
+    statistics: BTreeMap<NodeId, Statistics>,
     constants: Constants,
     nodes: Vec<PlanNode>,
     /// The subqueries and WITH queries so far.
@@ -196,7 +95,7 @@ impl Printer<'_, '_> {
     }
 
     fn statistics(&self, rel: &PhysicalPlan) -> Option<Statistics> {
-        self.run.statistics.as_ref()?.get(&rel.id).copied()
+        self.statistics.get(&rel.id).copied()
     }
 
     /// Adds the inputs of an operator, and returns what is guessed of each.

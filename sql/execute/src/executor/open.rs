@@ -61,6 +61,7 @@ fn open_rows<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) -> BoxFu
         PhysicalNode::Lock { tables, wanted } => {
             return Box::pin(std::future::ready(lock::open(rel, tables, wanted, run)));
         }
+        PhysicalNode::Mutation(_) => unreachable!("a mutation pushes its rows, and has no cursor"),
         PhysicalNode::Unit => source::unit(),
         PhysicalNode::Values { columns: ids, rows } => source::values(ids, rows),
         PhysicalNode::Cte { cte, columns: ids } => source::cte(cte, ids, run),

@@ -46,12 +46,12 @@ pub fn execute_for(
 
 async fn start(plan: &Arc<QueryPlan>, running: &Running, demand: Demand, is_written: bool) -> Result<RowStream> {
     match Start::of(plan, running, demand) {
-        Start::Point(point) => {
+        Start::Point(point) if running.profile.is_none() => {
             let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
             let rows = point.output(&stored.value, running)?.map_or_else(Vec::new, |row| vec![row]);
             Ok(RowStream::ready(Batch::counted(rows, &running.memory)?))
         }
-        Start::OneRow => Box::pin(one_row(plan, running, demand)).await,
+        Start::Point(_) | Start::OneRow => Box::pin(one_row(plan, running, demand)).await,
         start => {
             let starts_here = matches!(start, Start::SessionThread);
             let link = Arc::new(Link::default());
@@ -152,6 +152,7 @@ fn produce(
         let mut cursor = Cursor::new(&plan.root);
         let mut rows = Vec::new();
         let mut outcome = run.add_rows(&mut cursor, next_bytes(), &mut rows).await;
+        run.publish_statistics();
         let Some(mut output) = link.output.lock().take() else { return whole_result(rows, outcome, demand, &running) };
 
         // The rows from the session's thread may be several batches. As one, they would need counted memory.
@@ -167,9 +168,11 @@ fn produce(
         while outcome.is_ok() && output.send(Batch::counted(std::mem::take(&mut rows), &running.memory)).await {
             if let Some(columns) = columns.as_mut().filter(|_| cursor.has_batches()) {
                 while output.send(Box::pin(columns.next(&mut cursor, &mut run)).await).await {}
+                run.publish_statistics();
                 break;
             }
             outcome = run.add_rows(&mut cursor, next_bytes(), &mut rows).await;
+            run.publish_statistics();
             Shortcut::ResultBatches.reached_if(rows.len() > 1);
         }
 
@@ -222,12 +225,7 @@ fn continue_apart(producer: Producer, link: Arc<Link>, is_on_demand: bool, runni
 }
 
 /// An execution that begins on the session's thread and can leave it.
-pub(super) fn movable<'p>(
-    plan: &'p QueryPlan,
-    running: &'p Running,
-    demand: Demand,
-    handoff: &'p Handoff,
-) -> Execution<'p> {
+fn movable<'p>(plan: &'p QueryPlan, running: &'p Running, demand: Demand, handoff: &'p Handoff) -> Execution<'p> {
     let mut run = Execution::planned(running, plan, demand);
     run.is_before_writes = is_before_writes(running);
     run.handoff = Some(handoff);

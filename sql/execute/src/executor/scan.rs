@@ -115,6 +115,22 @@ impl<'p> TableScan<'p> {
         Ok(left)
     }
 
+    /// The stored rows of the next page for which the conditions hold.
+    pub async fn next_stored(&mut self, run: &mut Execution<'p>) -> Result<Option<Vec<KeyValue>>> {
+        if self.reader.is_done() {
+            return Ok(None);
+        }
+        (self.page, self.at) = (self.reader.next().await?, 0);
+
+        let mut accepted = Vec::new();
+        while let Some(at) = self.next_in_page(run)? {
+            let KeyValue { key, value } = &mut self.page[at];
+            accepted.push(KeyValue { key: std::mem::take(key), value: std::mem::take(value) });
+        }
+        self.page.clear();
+        Ok(Some(accepted))
+    }
+
     /// Reads the next page; `false` when there is none.
     async fn turn_page(&mut self, run: &mut Execution<'p>) -> Result<bool> {
         if self.reader.is_done() {

@@ -25,7 +25,7 @@ pub(super) struct Cache {
     bytes: usize,
     /// The value of a scalar or EXISTS subquery that is the same for all outer rows.
     constant: Option<Datum>,
-    /// The subquery is uncorrelated and could give another result later, so its statement must not run it again.
+    /// The subquery is uncorrelated, so its statement must not run it again.
     pub runs_once: bool,
 }
 
@@ -113,8 +113,7 @@ impl<'p> Execution<'p> {
             }
             cache.bytes += ANSWER_BYTES + outer.len() + answer.rows.bytes() + BYTES_A_STEP * answer.rows.len();
             cache.answers.insert(outer, answer.clone());
-            let may_differ = subquery.traits.has(Traits::VOLATILE) || self.running.routines.is_some();
-            cache.runs_once = subquery.outer.is_empty() && may_differ;
+            cache.runs_once = subquery.outer.is_empty();
         }
         Ok(answer)
     }

@@ -1,6 +1,9 @@
 //! The physical plan: a tree of operators, from which row cursors, DataFusion's operators and EXPLAIN are built.
 
+pub(super) mod mutation;
+pub(super) mod projection;
 pub(super) mod query;
+pub(super) mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,6 +66,8 @@ pub enum PhysicalNode {
     Unit,
     /// Reads a table.
     Scan(Box<Scan>),
+    /// Writes the rows of a query.
+    Mutation(Arc<mutation::Mutation>),
     /// Reads a system table.
     System {
         /// The table.

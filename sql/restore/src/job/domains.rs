@@ -6,7 +6,8 @@ use sql_bind::Binder;
 use sql_catalog::Table;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
-use sql_execute::executor::Projection;
+use sql_execute::executor::project;
+use sql_plan::Projection;
 use sql_types::Datum;
 
 use crate::ids::IdMap;
@@ -81,7 +82,8 @@ impl DomainChecks {
 
         for check in &self.checks {
             if check.domain == domain
-                && Box::pin(check.condition.apply(running, vec![vec![value.clone()]])).await?[0] == [Datum::Bool(false)]
+                && Box::pin(project(&check.condition, running, vec![vec![value.clone()]])).await?[0]
+                    == [Datum::Bool(false)]
             {
                 let message = format!("column \"{column}\" violates domain constraint \"{}\"", check.name);
                 return Err(SqlError::new(code::CHECK_VIOLATION, message));

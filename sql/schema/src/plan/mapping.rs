@@ -14,9 +14,10 @@ use sql_catalog::{CheckDescriptor, ColumnDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_execute::dml::rules::Rules;
-use sql_execute::executor::Projection;
+use sql_execute::executor::project;
 use sql_execute::{Actor, Running};
 use sql_functions::FunctionContext;
+use sql_plan::Projection;
 
 use crate::definitions::uses_whole_row;
 use crate::verify::existing_row_error;
@@ -147,7 +148,7 @@ impl RowMapping {
 impl RowMapper {
     /// Converts rows, computes their generated and virtual columns, and checks NOT NULL and CHECK.
     pub async fn map(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<Row>, SqlError> {
-        let mut rows = self.projection.apply(running, rows).await?;
+        let mut rows = project(&self.projection, running, rows).await?;
         for row in &mut rows {
             self.admit(running, row).await?;
         }

@@ -9,10 +9,11 @@ use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{CheckDescriptor, ColumnDescriptor, DomainDefinition, Table, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_execute::Actor;
-use sql_execute::executor::Projection;
+use sql_execute::executor::project;
 use sql_functions::FunctionContext;
 use sql_parser::ddl::{ColumnOption, ColumnOptionDef};
 use sql_parser::{Statement, TypeChange};
+use sql_plan::Projection;
 use sql_types::Datum;
 use sqlparser::ast::{self, DataType, Ident, ObjectName};
 
@@ -175,7 +176,7 @@ async fn verify_stored(
                     Some(condition) => {
                         let values = Vec::from_iter(rows.iter_mut().map(|row| vec![std::mem::take(&mut row[at])]));
                         let running = ddl.running_as(Actor::CurrentUser)?;
-                        let work = Box::pin(condition.apply(&running, values));
+                        let work = Box::pin(project(condition, &running, values));
                         let results = ddl.serve(running.routines.clone(), &[table.id], work).await?;
                         results.contains(&vec![Datum::Bool(false)])
                     }

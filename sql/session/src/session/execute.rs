@@ -533,7 +533,7 @@ impl Session {
         Running {
             may_load: planned.only_inserts
                 && !may_be_retried()
-                && matches!(&planned.plan, Plan::Modify(insert) if self.may_load(insert.parts().0)),
+                && planned.plan.mutation().is_some_and(|insert| self.may_load(&insert.table)),
             levels: planned.levels,
             steps: Vec::from_iter(planned.source.clone()),
             routines: planned.calls_session.then(|| self.routines_for(&planned.tables, planned.locks_rows())),
@@ -559,18 +559,16 @@ pub(super) async fn read_or_write(
     mut running: Running,
     limit: RowLimit,
 ) -> Result<Outcome, SqlError> {
-    let source = match &planned.plan {
-        Plan::Rows(source) => source,
-        Plan::Modify(modification) => {
-            return Ok(written(planned.with.modify(running, modification).await?, planned, modification.tag()));
-        }
-        _ => return Err(SqlError::internal("a plan neither reads nor writes")),
-    };
+    let source = planned.plan.tree().ok_or_else(|| SqlError::internal("a plan neither reads nor writes"))?;
+    if let (Some(program), Some(mutation)) = (&planned.program, source.mutation()) {
+        return Ok(written(program.modify(running).await?, planned, mutation.tag()));
+    }
+
     planned.fork_for(limit, &mut running).await?;
     let demand = planned.demand(limit, source);
-    let mut rows = match planned.with.is_empty() {
-        true => sql_execute::executor::execute_for(source, &running, demand).await?,
-        false => Box::pin(planned.with.query(&mut running, source, demand)).await?,
+    let mut rows = match &planned.program {
+        None => sql_execute::executor::execute_for(source, &running, demand).await?,
+        Some(program) => program.query(running.clone(), demand).await?,
     };
     if !rows.is_ready() {
         // Until the first rows are there, the statement can still be executed again.

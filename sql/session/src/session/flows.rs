@@ -50,7 +50,7 @@ fn running(transaction: Arc<Transaction>, role: u32, shared: &Shared) -> Running
         is_outermost: true,
         may_load: false,
         steps: Vec::new(),
-        plan_states: Arc::default(),
+        profile: None,
         transition: None,
         routines: None,
         resources: shared.resources.clone(),

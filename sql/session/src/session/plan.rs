@@ -6,7 +6,7 @@ mod demand;
 
 use std::sync::Arc;
 
-use sql_bind::dml::{BoundBody, BoundStatement, lock_referenced};
+use sql_bind::dml::{BoundStatement, lock_referenced};
 use sql_bind::{Binder, Output, ProcedureCall, Query, Source, Variables, find_relation, find_table, name_parts};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
@@ -15,13 +15,13 @@ use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::StepRows;
-use sql_execute::dml::modification::{Modification, WithSteps};
+use sql_execute::dml::program::WriteProgram;
 use sql_functions::FunctionContext;
 use sql_parser::dml::{Dml, Preparable};
 use sql_parser::{
     CopySource, CopyStatement, CursorStatement, Explain, Explained, Statement, StatementKind, TableStatement,
 };
-use sql_plan::{QueryPlan, StepPlan, WritePlan};
+use sql_plan::physical::{Action, Mutation, QueryPlan};
 use sql_types::PgType;
 use sqlparser::ast;
 
@@ -35,15 +35,32 @@ pub(crate) enum Plan {
     /// Read from the statement itself when executed: DDL, SET, SHOW, transaction control, COPY.
     Utility,
     Rows(Arc<QueryPlan>),
-    Modify(Box<Modification>),
+    Modify(Arc<QueryPlan>),
     Cursor(Box<CursorPlan>),
+}
+
+impl Plan {
+    /// The plan of a query or a write.
+    pub fn tree(&self) -> Option<&Arc<QueryPlan>> {
+        if let Plan::Rows(plan) | Plan::Modify(plan) = self { Some(plan) } else { None }
+    }
+
+    /// The write of the statement itself.
+    pub fn mutation(&self) -> Option<&Arc<Mutation>> {
+        self.tree()?.mutation()
+    }
+
+    fn program(&self) -> Option<Box<WriteProgram>> {
+        let plan = self.tree().filter(|plan| plan.mutation().is_some() || !plan.ctes.is_empty())?;
+        Some(Box::new(WriteProgram::new(plan.clone())))
+    }
 }
 
 /// A plan, and what it was made for.
 pub(crate) struct Planned {
     pub plan: Plan,
-    /// What is executed before it.
-    pub with: WithSteps,
+    /// Executes the plan, if that has mutations.
+    pub program: Option<Box<WriteProgram>>,
     /// The rows of a source query that runs separately. Such a plan is executed only once.
     pub source: Option<Arc<StepRows>>,
     /// Of a query: what in it changes or locks something, in the words of an error.
@@ -89,7 +106,7 @@ pub(crate) struct Planned {
 
 impl Drop for Planned {
     fn drop(&mut self) {
-        let plan = (std::mem::replace(&mut self.plan, Plan::Empty), std::mem::take(&mut self.with));
+        let plan = (std::mem::replace(&mut self.plan, Plan::Empty), self.program.take());
         with_room(self.levels, || drop(plan));
     }
 }
@@ -146,12 +163,12 @@ impl Planned {
         let plan_statement = || {
             // Its syntax trees may be deep, so it is dropped on this closure's stack.
             let mut binder = binder;
-            let (mut with, mut call_targets) = (WithSteps::default(), None);
+            let mut call_targets = None;
             let planned = match (cache, statement.ast()) {
                 (Some(cache), Some(ast::Statement::Query(query))) => {
                     Some(plan_cached(statement, query, cache, &mut binder)?)
                 }
-                _ => plan(&statement.kind, &mut with, &mut call_targets, &mut binder)?,
+                _ => plan(&statement.kind, &mut call_targets, &mut binder)?,
             };
             let (plan, columns) = planned.unwrap_or_else(|| (Plan::Utility, super::utility::columns(statement)));
             if let Some(as_of) = &statement.as_of {
@@ -160,7 +177,7 @@ impl Planned {
             }
             let locking = binder.locks_rows.map(|clause| format!("SELECT {clause}"));
             let query_writes = binder.has_steps.then(|| "SELECT".to_owned()).or(locking);
-            let changed = with_descendants(changed_tables(&plan, &with, statement, context), &binder);
+            let changed = with_descendants(changed_tables(&plan, statement, context), &binder);
             let mut written =
                 changed.iter().chain(binder.tables.iter().filter(|_| binder.locks_rows.is_some())).peekable();
             let is_temporary = |id: &u32| {
@@ -177,11 +194,11 @@ impl Planned {
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
                 reads_tables: !binder.scanned.is_empty()
-                    || !with.is_empty()
-                    || matches!(&plan, Plan::Modify(write) if !write.is_plain_insert()),
+                    || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())
+                    || plan.mutation().is_some_and(|write| !write.is_plain_insert()),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
+                program: plan.program(),
                 plan,
-                with,
                 source: None,
                 query_writes,
                 changed,
@@ -215,8 +232,8 @@ fn source_of<'a>(statement: &Statement, outputs: Option<&'a [Output]>) -> Source
 
 /// Whether a plan inserts into a table of which its statement reads nothing.
 fn inserts_unread(plan: &Plan, binder: &Binder<'_>) -> bool {
-    let Plan::Modify(modification) = plan else { return false };
-    matches!(&**modification, Modification::Insert(_)) && !binder.scanned.contains(&modification.parts().0.id)
+    let Some(mutation) = plan.mutation() else { return false };
+    matches!(mutation.action, Action::Insert { .. }) && !binder.scanned.contains(&mutation.table.id)
 }
 
 /// See [`Planned::row_modes`].
@@ -228,17 +245,17 @@ fn row_modes(changed: &[u32], binder: &Binder<'_>) -> Vec<TableUse> {
 }
 
 /// See [`Planned::changed`].
-fn changed_tables(plan: &Plan, with: &WithSteps, statement: &Statement, context: FunctionContext<'_>) -> Vec<u32> {
-    let own = match (plan, &**statement.kind) {
-        (Plan::Modify(modification), _) => Some(modification.parts().0.id),
-        (_, StatementKind::Copy(CopyStatement { is_output: false, source: CopySource::Table { name, .. }, .. })) => {
+fn changed_tables(plan: &Plan, statement: &Statement, context: FunctionContext<'_>) -> Vec<u32> {
+    let copied = match &**statement.kind {
+        StatementKind::Copy(CopyStatement { is_output: false, source: CopySource::Table { name, .. }, .. }) => {
             // If there is none, COPY says so when it is executed.
             let table = name_parts(name).and_then(|parts| find_relation(context.catalog, context.session, &parts));
             table.ok().map(|table| table.id)
         }
         _ => None,
     };
-    own.into_iter().chain(with.changes().map(|change| change.parts().0.id)).collect()
+    let mutations = plan.tree().into_iter().flat_map(|plan| plan.mutations());
+    mutations.map(|mutation| mutation.table.id).chain(copied).collect()
 }
 
 /// Adds the partitions of changed tables, and their inheritance children that the statement uses.
@@ -261,14 +278,13 @@ type Described = (Plan, Option<Arc<[Column]>>);
 /// Binds and plans a statement. Returns `None` for a utility statement, after inferring the types of its parameters.
 fn plan(
     statement: &StatementKind,
-    with: &mut WithSteps,
     call_targets: &mut Option<Vec<Option<usize>>>,
     binder: &mut Binder<'_>,
 ) -> Result<Option<Described>, SqlError> {
     Ok(match statement {
         StatementKind::Empty => Some((Plan::Empty, None)),
         StatementKind::Sql(ast::Statement::Query(query)) => Some(plan_query(binder.source_query(query)?, binder)?),
-        StatementKind::Dml(dml) => Some(plan_dml(dml, with, binder)?),
+        StatementKind::Dml(dml) => Some(plan_dml(dml, binder)?),
         StatementKind::Sql(ast::Statement::Call(call)) => {
             let call = binder.procedure_call(call)?;
             *call_targets = Some(call.targets.clone());
@@ -352,21 +368,18 @@ fn plan_call(ProcedureCall { query, value, .. }: ProcedureCall, binder: &mut Bin
     (Plan::Rows(QueryPlan::new(query.rel, outputs, std::mem::take(&mut binder.columns))), columns)
 }
 
-fn plan_dml(dml: &Dml, with: &mut WithSteps, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
-    let BoundStatement { steps, unread, body } = BoundStatement::bind(dml, binder)?;
-    *with = WithSteps::new(steps.into_iter().map(|(name, step)| (name, StepPlan::new(step))), unread);
-
-    match body {
-        BoundBody::Query(query) => plan_query(*query, binder),
-        BoundBody::Write(write) => {
-            let columns = write.returning.as_ref().map(|returning| returning.columns.clone());
-            let write = WritePlan::new(*write);
-            if binder.calls_routines {
-                calls::require_for_write(&write, &binder.strict_roles())?;
-            }
-            Ok((Plan::Modify(Box::new(Modification::new(write))), columns))
-        }
+fn plan_dml(dml: &Dml, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
+    let statement = BoundStatement::bind(dml, binder)?;
+    let columns = statement.columns.clone();
+    let plan = QueryPlan::of_statement(statement);
+    if plan.mutation().is_none() {
+        return Ok((Plan::Rows(plan), columns));
     }
+
+    if binder.calls_routines {
+        calls::require_for_write(&plan, &binder.strict_roles())?;
+    }
+    Ok((Plan::Modify(plan), columns))
 }
 
 impl Planned {
@@ -393,7 +406,7 @@ impl Planned {
         let writes = match &self.plan {
             Plan::Empty => false,
             Plan::Rows(_) | Plan::Cursor(_) => return self.query_writes.clone(),
-            Plan::Modify(modification) => return Some(modification.verb().to_owned()),
+            Plan::Modify(plan) => return plan.mutation().map(|mutation| mutation.verb().to_owned()),
             Plan::Utility
                 if matches!(
                     &**statement.kind,

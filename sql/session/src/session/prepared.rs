@@ -111,7 +111,7 @@ impl Planned {
     pub(super) fn may_change_rows(&self, statement: &Statement) -> bool {
         match &self.plan {
             _ if self.calls_routines => true,
-            Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => !self.with.is_empty(),
+            Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => self.program.is_some(),
             Plan::Modify(_) => true,
             Plan::Utility => match &**statement.kind {
                 StatementKind::Table(_) | StatementKind::Execute(_) => true,

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, FrozenCatalog, Locker, RoutineDescriptor, Table, TableUse};
+use sql_context::interrupt::guarded;
 use sql_context::{RunAs, SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::detached::DetachedSessions;
-use sql_execute::dml::insert::InsertPlan;
-use sql_execute::dml::modification::Modification;
+use sql_execute::dml::program::WriteProgram;
+use sql_execute::executor::Explanation;
+use sql_execute::report::Constants;
 use sql_execute::routines::Routines;
 use sql_parser::Statement;
+use sql_plan::QueryPlan;
 use sql_schema::{DdlState, Host, IdTranslation, OwnedWork, TemporaryStore, Work};
 use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
@@ -195,10 +198,17 @@ impl Host for SchemaHost<'_> {
             running.may_load = !planned.is_eager && self.session.may_load(&table);
 
             let tables = [&planned.tables[..], &[table.id]].concat();
-            let insert = Modification::Insert(InsertPlan::of_query(table, source.clone(), running.functions())?);
-            let routines = running.routines.clone();
-            let inserted = planned.with.modify(running, &insert);
-            Ok(sql_routine::serve(self.session, routines, &tables, inserted).await?.rows)
+            let plan = QueryPlan::filling(table, source.clone(), running.functions())?;
+            running.profile = self.session.analyzed_fill.take().map(|_| Arc::default());
+            let explanation = running.profile.is_some().then(|| Explanation::new(&plan, &running, Constants::Shown));
+
+            let insert = WriteProgram::new(plan.clone());
+            let inserted = insert.modify(running.clone());
+            let inserted = sql_routine::serve(self.session, running.routines.clone(), &tables, inserted).await?;
+            if let Some(explanation) = explanation {
+                self.session.analyzed_fill = Some(guarded(|| Ok(explanation.nodes()))?);
+            }
+            Ok(inserted.rows)
         })
     }
 

@@ -218,7 +218,7 @@ impl Session {
             is_outermost: !self.calls.is_within(),
             may_load: false,
             steps: Vec::new(),
-            plan_states: Arc::default(),
+            profile: None,
             transition: self.calls.transition.clone(),
             routines: None,
             resources: self.shared.resources.clone(),

@@ -21,8 +21,9 @@ use sql_bind::tree::Traits;
 use sql_bind::{Binder, find_type, normalize};
 use sql_context::Column;
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::executor::Projection;
+use sql_execute::executor::project;
 use sql_parser::{Execute, Set, Statement, StatementKind};
+use sql_plan::Projection;
 use sql_schema::{dotted_name, setting_text, setting_value};
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr};
@@ -302,7 +303,7 @@ impl Session {
                 }
                 Projection::new(Vec::new(), vec![value], &binder.columns)
             };
-            values.extend(projection.apply(&running, vec![Vec::new()]).await?.into_iter().flatten());
+            values.extend(project(&projection, &running, vec![Vec::new()]).await?.into_iter().flatten());
         }
         Ok(values)
     }

@@ -165,7 +165,8 @@ impl Members {
         let layout = MemberLayout::new(&self.hierarchy, source.rules.table.id)?;
         let (mut arriving, mut returned, mut moves) = (Vec::new(), Vec::new(), Vec::new());
         for (Replacement { old, new, .. }, values) in departed {
-            let routed = self.router.admit(running, &named.rules, source.rules.to_named(new)).await?;
+            let routed =
+                self.router.admit(running, &named.rules, source.rules.to_named(new), &mut pending.init_plans).await?;
             let new = routed.as_ref().map(|routed| routed.to_root());
             if let Some(triggers) = &named.rules.triggers {
                 triggers.capture(Some(&source.rules.to_named(old.clone())), new.as_deref(), pending)?;

@@ -28,20 +28,13 @@ pub(super) struct NamedTable {
 
 impl Rules {
     /// Combines a member's own rules with the policies, the check options and, if it `captures`, the transition tables of these.
-    pub(in crate::dml) fn for_member(&self, mut own: BoundRules, layout: &Arc<MemberLayout>, captures: bool) -> Rules {
+    pub(in crate::dml) fn for_member(&self, own: BoundRules, layout: &Arc<MemberLayout>, captures: bool) -> Rules {
         let is_descendant = own.table.id != self.table.id;
-        if is_descendant && let Some(triggers) = &mut own.triggers {
-            triggers.firing.retain(|(index, _)| layout.table.triggers[*index].is_for_each_row);
-        }
-
         let capturing =
             self.triggers.as_ref().filter(|triggers| captures && is_descendant && triggers.captures()).cloned();
         Rules {
-            policies: self.policies.as_ref().map(|check| check.for_member(layout)),
-            old_row_policies: self.old_row_policies.as_ref().map(|check| check.for_member(layout)),
-            check_options: self.check_options.iter().map(|check| check.for_member(layout)).collect(),
             named: Some(Box::new(NamedTable { layout: layout.clone(), assigned: self.assigned.clone(), capturing })),
-            ..Rules::new(own)
+            ..Rules::new(self.plan.of_member(own))
         }
     }
 

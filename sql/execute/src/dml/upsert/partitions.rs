@@ -41,7 +41,7 @@ impl OnConflict {
                 conditions: update.conditions.clone(),
                 values: update.values.clone(),
                 change,
-                policies: update.policies.as_ref().map(|check| check.for_member(layout)),
+                policies: update.policies.clone(),
             })
         };
         self.partitions.get_or_bind(layout.table.id, || {

@@ -14,6 +14,7 @@ impl Printer<'_, '_> {
     pub(super) fn describe(&self, rel: &PhysicalPlan, is_vectorized: bool) -> PlanNode {
         let mut node = match &rel.node {
             PhysicalNode::Scan(scan) => return self.describe_scan(scan),
+            PhysicalNode::Mutation(mutation) => return self.describe_mutation(rel, mutation),
             PhysicalNode::System { table, .. } => PlanNode::new("Seq Scan").on(table.name),
             PhysicalNode::Cte { cte, .. } => cte_scan(&cte.name),
             PhysicalNode::Step { name, .. } => cte_scan(name),

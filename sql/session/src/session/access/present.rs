@@ -10,9 +10,10 @@ use sql_catalog::{Catalog, Table};
 use sql_context::interrupt::guarded;
 use sql_error::stack::{Deep, KEPT_LEVELS_MAX, contained, contained_async};
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::executor::{Projection, execute};
+use sql_execute::executor::{execute, project};
 use sql_execute::routines::Invocation;
 use sql_execute::{KeptRows, Running};
+use sql_plan::Projection;
 use sql_plan::QueryPlan;
 use sql_types::Datum;
 
@@ -69,7 +70,7 @@ impl PolicyTester {
             self.conditions.insert(policy, condition);
         }
 
-        let test = self.conditions[&policy].apply(&self.running, vec![row.to_vec()]);
+        let test = project(&self.conditions[&policy], &self.running, vec![row.to_vec()]);
         let passes = serve(&mut self.session, &self.running, test).await? == [[Datum::Bool(true)]];
 
         if self.verdict_bytes > VERDICT_BYTES_MAX {

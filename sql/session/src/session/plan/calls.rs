@@ -6,15 +6,14 @@ use sql_bind::tree::{Expr, Op};
 use sql_catalog::{EnabledRoles, Privileges};
 use sql_error::SqlError;
 use sql_error::stack::level;
-use sql_plan::{QueryPlan, WritePlan};
+use sql_plan::physical::{Action, QueryPlan};
 use sql_types::Datum;
 
 use super::Plan;
 
 pub(super) fn require_execute(plan: &Plan, roles: &EnabledRoles) -> Result<(), SqlError> {
     let query: &QueryPlan = match plan {
-        Plan::Rows(query) => query,
-        Plan::Modify(modification) => modification.parts().1,
+        Plan::Rows(plan) | Plan::Modify(plan) => plan.mutation().map_or(plan, |mutation| &mutation.input),
         Plan::Cursor(cursor) => &cursor.query,
         Plan::Empty | Plan::Utility => return Ok(()),
     };
@@ -36,9 +35,12 @@ pub(super) fn require_execute(plan: &Plan, roles: &EnabledRoles) -> Result<(), S
 }
 
 /// The same for the values that a write computes outside its source query.
-pub(super) fn require_for_write(write: &WritePlan, roles: &EnabledRoles) -> Result<(), SqlError> {
-    let lists = write.direct.iter().chain(write.returning.iter().map(|returning| &returning.values));
-    lists.flat_map(|list| &list.outputs).try_for_each(|expr| check(expr, roles))
+pub(super) fn require_for_write(write: &QueryPlan, roles: &EnabledRoles) -> Result<(), SqlError> {
+    let assigned = match write.mutation().map(|mutation| &mutation.action) {
+        Some(Action::Change { target, .. }) => target.values.as_ref(),
+        _ => None,
+    };
+    assigned.iter().flat_map(|values| &values.outputs).chain(&write.outputs).try_for_each(|expr| check(expr, roles))
 }
 
 fn check(expr: &Expr, roles: &EnabledRoles) -> Result<(), SqlError> {

@@ -23,7 +23,7 @@ impl Planned {
     ) -> Option<usize> {
         let RowLimit::Resumable(rows) = limit else { return None };
         if self.query_writes.is_some() {
-            return self.with.is_empty().then_some(rows);
+            return self.program.is_none().then_some(rows);
         }
 
         let has_later_effects = if rows == 0 { has_effects(query) } else { has_effects_after_first_row(query) };

@@ -2,12 +2,13 @@
 
 use sql_context::interrupt::guarded;
 use sql_error::stack::contained;
-use sql_execute::report::{Constants, Format, Report, ReportOptions, modifying};
-use sql_execute::{Running, executor};
+use sql_execute::Running;
+use sql_execute::executor::Explanation;
+use sql_execute::report::{Constants, Format, Report, ReportOptions};
 use sql_parser::Statement;
 
 use crate::session::LONG_TEXT_BYTES;
-use crate::session::plan::{Plan, Planned};
+use crate::session::plan::Planned;
 
 /// The part of a plan that is kept.
 const PLAN_BYTES_MAX: usize = 8 << 10;
@@ -31,15 +32,8 @@ pub(super) fn text(planned: &Planned, statement: &Statement, running: &Running) 
         return None;
     }
     let print = || {
-        let mut nodes = match &planned.plan {
-            Plan::Rows(query) => executor::explain(query, running, Constants::Hidden),
-            Plan::Modify(write) => {
-                modifying(write.explain_source(running, Constants::Hidden), write.verb(), &write.parts().0.name, None)
-            }
-            Plan::Empty | Plan::Utility | Plan::Cursor(_) => Vec::new(),
-        };
-        nodes.append(&mut planned.with.explain(running, Constants::Hidden));
-        Report { options: OPTIONS, nodes, settings: Vec::new(), summary: Vec::new() }.rows()
+        let nodes = planned.plan.tree().map(|plan| Explanation::new(plan, running, Constants::Hidden).nodes());
+        Report { options: OPTIONS, nodes: nodes.unwrap_or_default(), settings: Vec::new(), summary: Vec::new() }.rows()
     };
 
     let text = contained(planned.levels, || guarded(print)).ok()?.join("\n");

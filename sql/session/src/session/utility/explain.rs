@@ -7,15 +7,17 @@ use sql_context::Column;
 use sql_context::interrupt::guarded;
 use sql_context::settings::{Settings, boolean, definitions};
 use sql_error::{SqlError, code};
+use sql_execute::dml::program::WriteProgram;
+use sql_execute::executor::{Demand, Explanation, execute_for};
 use sql_execute::report::{Constants, Format, Property, Report, ReportOptions, modifying};
-use sql_execute::{RowStream, SessionSequences, executor};
-use sql_parser::{Explain, Explained, Statement, StatementKind};
+use sql_execute::{RowStream, Running, SessionSequences};
+use sql_parser::{Explain, Explained, Statement, StatementKind, TableStatement};
+use sql_plan::QueryPlan;
 use sql_routine::StatementResult;
 use sql_types::{Datum, PgType};
 use txn::{CommitOutcome, Cost, RegionTrace, Transaction};
 
 use super::create_as;
-use crate::session::plan::Plan;
 use crate::session::{Outcome, RowsTag, Session};
 use crate::shared::Shared;
 
@@ -114,40 +116,28 @@ impl Session {
             self.check_writable(&planned, &statement)?;
         }
         let _traced = trace.as_ref().map(|trace| Traced::begin(trace, &running));
-        report.nodes = match &planned.plan {
-            Plan::Rows(plan) if let Some((kind, name)) = creation.take() => {
-                let source = guarded(|| Ok(executor::explain(plan, &running, Constants::Shown)))?;
-                let created = Box::pin(create_as::run(self, &statement, &statement, kind, &given, &params)).await?;
-                let rows =
-                    if let Outcome::Command { tag } = created { StatementResult::from_tag(&tag).count } else { None };
-                modifying(source, "INSERT", &name, Some((self.since(begun), rows.unwrap_or(0))))
-            }
-            Plan::Rows(plan) if options.analyze => {
-                let routines = running.routines.clone();
-                let analyzed = Box::pin(async {
-                    planned.with.before_query(&mut running).await?;
-                    executor::analyze(plan, &running).await
-                });
-                sql_routine::serve(self, routines, &planned.tables, analyzed).await?
-            }
-            Plan::Rows(plan) => guarded(|| Ok(executor::explain(plan, &running, Constants::Shown)))?,
-            Plan::Modify(modification) => {
-                let ((table, _), mut done) = (modification.parts(), None);
-                // The statement's own writes would change the choice of modes.
-                let source = guarded(|| Ok(modification.explain_source(&running, Constants::Shown)))?;
-                if options.analyze {
-                    let changed = planned.with.modify(running.clone(), modification);
-                    let changed = sql_routine::serve(self, running.routines.clone(), &planned.tables, changed).await?;
-                    done = Some((self.since(begun), changed.rows));
-                }
-                modifying(source, modification.verb(), &table.name, done)
-            }
-            Plan::Empty | Plan::Utility | Plan::Cursor(_) => {
-                let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";
-                return Err(SqlError::syntax(message));
-            }
-        };
-        report.nodes.append(&mut guarded(|| Ok(planned.with.explain(&running, Constants::Shown)))?);
+        let message = "only SELECT, VALUES, INSERT, UPDATE, DELETE, MERGE and EXECUTE can be explained";
+        let plan = planned.plan.tree().ok_or_else(|| SqlError::syntax(message))?;
+
+        running.profile = (options.analyze && creation.is_none()).then(Arc::default);
+        let explanation = guarded(|| Ok(Explanation::new(plan, &running, Constants::Shown)))?;
+        if running.profile.is_some() {
+            let executed = Box::pin(execute_and_discard(plan, planned.program.as_deref(), running.clone()));
+            sql_routine::serve(self, running.routines.clone(), &planned.tables, executed).await?;
+        }
+        report.nodes = guarded(|| Ok(explanation.nodes()))?;
+
+        if let Some((kind, name)) = creation {
+            self.analyzed_fill =
+                matches!(&*kind, StatementKind::Table(table) if matches!(**table, TableStatement::CreateAs { .. }))
+                    .then(Vec::new);
+            let created = Box::pin(create_as::run(self, &statement, &statement, kind, &given, &params)).await;
+            let analyzed = self.analyzed_fill.take().filter(|nodes| !nodes.is_empty());
+            let rows =
+                if let Outcome::Command { tag } = created? { StatementResult::from_tag(&tag).count } else { None };
+            let done = Some((self.since(begun), rows.unwrap_or(0)));
+            report.nodes = analyzed.unwrap_or_else(|| modifying(report.nodes, "INSERT", &name, done));
+        }
         if options.analyze {
             report.summary.push(("Execution Time", Property::Time(self.since(begun))));
             let transaction = &running.transaction;
@@ -183,6 +173,20 @@ impl Session {
     pub(in crate::session) fn since(&self, begun: txn::Timestamp) -> Duration {
         Duration::from_nanos(self.shared.database.now().map_or(0, |now| now.wall_ns.saturating_sub(begun.wall_ns)))
     }
+}
+
+async fn execute_and_discard(
+    plan: &Arc<QueryPlan>,
+    program: Option<&WriteProgram>,
+    running: Running,
+) -> Result<(), SqlError> {
+    let mut rows = match program {
+        Some(program) if plan.mutation().is_some() => return program.modify(running).await.map(drop),
+        Some(program) => program.query(running, Demand::All).await?,
+        None => execute_for(plan, &running, Demand::All).await?,
+    };
+    while rows.next_as_computed().await?.is_some() {}
+    Ok(())
 }
 
 /// What EXPLAIN ANALYZE says once its statement has been committed by itself.
@@ -271,7 +275,7 @@ struct Traced {
 }
 
 impl Traced {
-    fn begin(trace: &RegionTrace, running: &sql_execute::Running) -> Traced {
+    fn begin(trace: &RegionTrace, running: &Running) -> Traced {
         let transaction = running.transaction.clone();
         let traced =
             Traced { enclosing: transaction.region_trace(), transaction, sequences: running.sequences.clone() };
