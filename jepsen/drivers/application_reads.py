@@ -93,7 +93,8 @@ def words(sql: str) -> set[str]:
 
 def prepare(postgres: psycopg.Connection, requests: list[Request], rows: int) -> list[Statement]:
     """Chooses the last request of each shape that may read the application's tables, and fills those."""
-    routines = dict(postgres.execute("SELECT lower(proname), string_agg(prosrc, ' ') FROM pg_proc WHERE oid >= 16384 GROUP BY 1"))
+    sources = "SELECT lower(proname), string_agg(prosrc, ' ') FROM pg_proc WHERE oid >= 16384 GROUP BY 1"
+    routines: dict[str, str] = dict(postgres.execute(sources))
     relations = "SELECT lower(relname), {} FROM pg_class WHERE oid >= 16384 AND relkind IN ({})"
     bodies = routines | dict(postgres.execute(relations.format("pg_get_viewdef(oid)", "'v'").encode()))
     tables = postgres.execute(relations.format("oid::regclass::text", "'r', 'p'").encode()).fetchall()

@@ -49,6 +49,16 @@ TABLES = {
     "t4": (0, "id", ["a"]),
     "t5": (40, "id", ["b", "i", "y"]),
 }
+# Functions that the planner may inline. `first_b` returns the first of several rows.
+FUNCTIONS = [
+    "a_of(k int) RETURNS int STABLE AS 'SELECT a FROM t1 WHERE id = k'",
+    "first_b(k int) RETURNS int STABLE AS 'SELECT b FROM t3 WHERE a = k OR k IS NULL ORDER BY id DESC'",
+    "strict_count(k int) RETURNS int STABLE STRICT AS 'SELECT count(*) FROM t5 WHERE b = k'",
+    "or_two(k int) RETURNS int IMMUTABLE AS 'SELECT coalesce(k + k, 2)'",
+    "all_a(k int) RETURNS SETOF int STABLE AS 'SELECT a FROM t3 WHERE b = coalesce(k, b)'",
+]
+PARAMETERS = [("$1", "int"), ("$2", "text"), ("$3", "bool")]
+ARGUMENTS = ["1, 'a', true", "NULL, NULL, NULL", "2, 'ab', false"]
 LOCALITY = " LOCALITY REGIONAL BY ROW"
 COMPARISONS = ["=", "=", "=", "<>", "<", "<=", ">", ">="]
 
@@ -93,6 +103,8 @@ class Generator(random.Random):
             lambda: f"({self.body([ty], scope, depth - 1)} {self.order(1)} LIMIT 1)",
             lambda: f"({self.select([ty], scope, depth - 1, 'total')})",
         ]
+        if ty == "int":
+            forms.append(lambda: f"{self.choice(['a_of', 'first_b', 'strict_count', 'or_two'])}({one()})")
         if ty == "numeric":
             # Mixes the fixed-scale and the general representation.
             fixed = lambda: self.value("numeric(12,2)", scope, depth - 1)
@@ -121,6 +133,9 @@ class Generator(random.Random):
             lambda: f"({one('int')}, {one()}) {by} ({self.literal('int')}, {self.literal(ty)})",
             lambda: f"{one('text')} {maybe}LIKE '{self.choice(['a%', 'ab', '_b%', 'a_', '%'])}'",
             lambda: maybe + self.leaf("bool", scope),
+            lambda: f"{one('bool')} IS {maybe}{self.choice(['TRUE', 'FALSE'])}",
+            lambda: f"{one('text')} {self.choice(['~', '^@'])} '{self.choice(['^a', '^ab?', '^a|b', '^ab*c', '^ab$', 'a', ''])}'",
+            lambda: f"{self.condition([], 0)} {self.choice(['AND', 'OR'])} {one()} {by} coalesce({self.literal(ty, 0.4)}, {one()})",
         ]
         deeper = [
             lambda: f"{other()} AND {other()}",
@@ -145,6 +160,8 @@ class Generator(random.Random):
             return f"{table} {name}", [(f"{name}.{column}", ty) for column, ty in COLUMNS.items()]
         if self.chance(0.15):
             return f"generate_series(1, least(3, {self.leaf('int', outer + before)})) {name}(c0)", [(f"{name}.c0", "int")]
+        if self.chance(0.08):
+            return f"all_a({self.leaf('int', outer + before)}) {name}(c0)", [(f"{name}.c0", "int")]
         before = self.choice([before, []])
         columns = [f"c{at}" for at in range(len(types))]
         text = f"{'LATERAL ' if before else ''}({self.query(types, outer + before, depth - 1)}) {name}({', '.join(columns)})"
@@ -222,6 +239,49 @@ class Generator(random.Random):
         page = f"LIMIT {self.randint(1, 4)} OFFSET {self.randint(0, 9)}"
         return f"SELECT {self.choice(columns)}, id, {self.choice(columns)} {rest} {self.order(2)} {page}"
 
+    def semi_joined(self) -> str:
+        """Tests of existence above joins. Their selective conditions invite a plan that starts from the subquery."""
+        source, scope = self.source([], 1)
+        tests = []
+        for _ in range(self.randint(1, 2)):
+            inner, own = self.source([], self.choice([0, 0, 1]))
+            maybe, (column, ty) = self.choice(["", "", "NOT "]), self.choice(own + own[:3] * 4)
+            rest = f"FROM {inner} WHERE {self.leaf('int', own)} {self.choice(COMPARISONS)} {self.literal('int')}"
+            extra = self.choice(["", "", f" AND {self.condition(own + scope, 0)}"])
+            exists = f"{maybe}EXISTS (SELECT {rest} AND {self.link(own, scope)}{extra})"
+            tests.append(self.choice([exists, f"{self.leaf(ty, scope)} {maybe}IN (SELECT {column} {rest}{extra})"]))
+        return f"SELECT {scope[0][0]}, {self.choice(scope)[0]} FROM {source} WHERE {' AND '.join(tests)} {self.order(2)}"
+
+    def unused_join(self) -> str:
+        """A left join whose columns are not returned. Some have at most one match for a row, and others only seem to."""
+        table, scope = self.item([], [], 0)
+        other = self.choice(list(TABLES))
+        derived = [
+            f"(SELECT a AS id, max(b) AS b FROM {other} GROUP BY {self.choice(['a', 'a, f', 'ROLLUP (a, f)'])})",
+            f"(SELECT DISTINCT a AS id, b FROM {other})",
+            f"(SELECT id, b FROM t1 UNION {self.choice(['', 'ALL'])} SELECT id, b FROM {other})",
+            f"(SELECT p.id, q.b FROM t1 p {self.choice(['', 'LEFT', 'FULL'])} JOIN {other} q ON q.{self.choice(['id', 'b'])} = p.a)",
+            f"(SELECT id, generate_series(1, b) AS b FROM {other})",
+        ]
+        columns = self.choice([["u.id"], ["u.id"], ["u.b"], ["u.id", "u.b"], ["u.id / 2"]])
+        on = self.choice([" AND ", " AND ", " OR "]).join(f"{column} = {self.leaf('int', scope)}" for column in columns)
+        where = self.choice(["", "", "", " WHERE u.id IS NULL", " WHERE u.b IS NULL"])
+        right = self.choice([other] * 3 + derived)
+        return f"SELECT {scope[0][0]}, {self.choice(scope)[0]} FROM {table} LEFT JOIN {right} u ON {on}{where} {self.order(2)}"
+
+    def ordered_groups(self) -> str:
+        """Groups that an index may deliver in order, wholly or in part."""
+        source, scope = self.source([], self.choice([0, 0, 1]))
+        keys = ", ".join(self.choice(scope + scope[:3] * 4)[0] for _ in range(2))
+        fixed = f"{self.leaf('int', scope)} = {self.literal('int')}"
+        rest = f"FROM {source} WHERE {self.choice(['true', fixed, self.condition(scope, 0)])}"
+        forms = [
+            f"SELECT {keys}, {self.aggregate('int', scope)} {rest} GROUP BY 2, 1 {self.order(2)}",
+            f"SELECT DISTINCT {keys} {rest} {self.order(2)}",
+            f"SELECT DISTINCT ON (1) {keys} {rest} {self.order(2)}",
+        ]
+        return self.choice(forms)
+
     def select(self, types, outer, depth, kind=None):
         kind = kind or self.choice(["plain"] * 5 + ["distinct", "total", "grouped", "grouped", "window"])
         source, own = self.source(outer, depth)
@@ -276,6 +336,10 @@ class Generator(random.Random):
             table, scope = self.item([], [], 0)
             test = self.correlated(scope, self.randint(1, 3))
             return self.choice([f"SELECT id FROM {table} WHERE {test}", f"SELECT id, {test} FROM {table}"]), False
+        if self.chance(0.2):
+            return self.choice([self.semi_joined, self.unused_join, self.ordered_groups])() + self.choice(["", " LIMIT 3"]), True
+        if self.chance(0.06):
+            return self.body(types, PARAMETERS, min(depth, 1)), False
         if self.chance(0.4):
             return f"{self.body(types, [], depth)} {self.order(len(types))}{self.choice(['', ' LIMIT 3', ' OFFSET 2'])}", True
         return self.body(types, [], depth), False
@@ -289,6 +353,8 @@ class Generator(random.Random):
             for row in range(rows):
                 rest = [self.literal(ty, 0 if column in (key or "").split(", ") else 0.2) for column, ty in COLUMNS.items()][1:]
                 yield f"INSERT INTO {name} VALUES ({row}, {', '.join(rest)})"
+        yield "CREATE INDEX ON t5 (a) WHERE f; CREATE INDEX ON t5 (s) WHERE a > 1; CREATE INDEX ON t5 ((a + b))"
+        yield "; ".join(f"CREATE FUNCTION {function} LANGUAGE sql" for function in FUNCTIONS)
 
 
 def comparable(value):
@@ -303,14 +369,28 @@ def comparable(value):
     return (0,) if value is None else (1, value)
 
 
+def has_parameters(statement: str) -> bool:
+    return any(name in statement for name, _ in PARAMETERS)
+
+
 def outcome(connection, statement, is_ordered):
+    """A statement with parameters runs with each list of arguments, in custom plans and in a generic one."""
+
+    def answer(sql):
+        cursor = connection.execute(sql.encode(), prepare=False)
+        rows = [tuple(map(comparable, row)) for row in cursor.fetchall()]
+        return [column.type_code for column in cursor.description], rows if is_ordered else sorted(rows)
+
     try:
         with connection.transaction(force_rollback=True):
-            cursor = connection.execute(statement.encode(), prepare=False)
-            rows = [tuple(map(comparable, row)) for row in cursor.fetchall()]
-            if not is_ordered:
-                rows.sort()
-            return [column.type_code for column in cursor.description], rows
+            if not has_parameters(statement):
+                return answer(statement)
+            connection.execute(f"DEALLOCATE ALL; PREPARE p({', '.join(ty for _, ty in PARAMETERS)}) AS {statement}".encode(), prepare=False)
+            answers = []
+            for mode in ("force_custom_plan", "force_generic_plan"):
+                connection.execute(f"SET LOCAL plan_cache_mode = {mode}", prepare=False)
+                answers += [answer(f"EXECUTE p({arguments})") for arguments in ARGUMENTS]
+            return answers[0][0], [(run, row) for run, (_, rows) in enumerate(answers) for row in rows]
     except psycopg.Error as error:
         if connection.closed:
             raise
@@ -379,7 +459,7 @@ def main():
         with_rows += not isinstance(expected, str) and bool(expected[1])
         if difference(statement, is_ordered, expected):
             differing.append((statement, is_ordered, engines))
-        elif forced and not isinstance(expected, str) and not statement.startswith(("UPDATE", "DELETE")):
+        elif forced and not isinstance(expected, str) and not statement.startswith(("UPDATE", "DELETE")) and not has_parameters(statement):
             plans.add(engines[forced], statement)
     for statement, is_ordered, engines in sorted(differing, key=lambda found: len(found[0]))[:5]:
         differs = lambda text: difference(text, is_ordered, outcome(postgresql, text, is_ordered))

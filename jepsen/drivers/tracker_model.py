@@ -24,7 +24,11 @@ SELECTIVE = {domain: BY_ID for domain in [*ENTITIES, "serial"]} | {
     "ref": {"equal": "@ = ?", "prefix": "@ LIKE ? || '%'", "regex": "@ ~ ('^' || ?)", "starts with": "starts_with(@, ?)"},
     "email": {"expression index": "lower(@) = lower(?)", "expression list": "lower(@) IN (lower(?), lower(?))"},
     "name": {"collated range": "@ >= ? AND @ < ?+"},
-    "time": {"time range": "@ >= ? AND @ < ?+", "recent": "@ > moment(20000) - interval '1 day'"},
+    "time": {
+        "time range": "@ >= ? AND @ < ?+",
+        "recent": "@ > moment(20000) - interval '1 day'",
+        "relative to now()": "@ > now() - (now() - '2025-02-19')",
+    },
     "date": {"equal": "@ = ?", "date range": "@ BETWEEN ? AND ?+"},
     "state": {"rare value": "@ = 'blocked'", "partial index": "@ = 'open'"},
     "tags": {"contains": "@ @> ARRAY[?::int]", "overlaps": "@ && ARRAY[?::int, ?::int]"},
