@@ -4,12 +4,14 @@ mod batch_size;
 mod gather;
 mod hash_join;
 mod key_filter;
-mod rules;
 mod spill;
 mod streams;
 
+pub(crate) use batch_size::with_fitted_batches;
 pub(crate) use gather::Threads;
-pub(crate) use key_filter::{KeyFilter, KeyFilters};
+pub(crate) use hash_join::SpillingJoinExec;
+pub(crate) use key_filter::KeyFilter;
+pub(crate) use streams::Plan;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,8 +20,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::prelude::SessionConfig;
 use sql_context::memory::Account;
 use sql_error::{SqlError, code};
@@ -32,57 +33,36 @@ const SORT_BYTES_MIN: usize = 2 << 20;
 
 /// DataFusion, as the sessions of a node share it.
 pub(crate) struct Engine {
-    state: SessionState,
+    runtime: RuntimeEnv,
+    pub config: SessionConfig,
     pub spill_space: SpillSpace,
 }
 
 impl Engine {
     pub fn new(spill_space: SpillSpace) -> Result<Engine, SqlError> {
         let runtime = RuntimeEnvBuilder::new().with_disk_manager_builder(spill::disk_manager(&spill_space));
-        let state = SessionStateBuilder::new()
-            .with_config(config())
-            .with_runtime_env(runtime.build_arc().map_err(from_datafusion)?)
-            .with_physical_optimizer_rules(rules::before_gathering());
-        Ok(Engine { state: state.build(), spill_space })
+        Ok(Engine { runtime: runtime.build().map_err(from_datafusion)?, config: config(), spill_space })
     }
 
-    /// Starts a plan. Its operators reserve what they hold in the account, and spill or fail with 53200 where that refuses.
-    /// With threads all of it runs on those; without, on the caller's, and then each of its tables must have one partition.
-    pub async fn start(
-        &self,
-        plan: &LogicalPlan,
-        key_filters: KeyFilters,
-        account: Arc<Account>,
-        threads: Option<Threads>,
-        spill_space: &SpillSpace,
-    ) -> Result<SendableRecordBatchStream> {
-        let state = &self.state;
-        let physical = state.query_planner().create_physical_plan(plan, state).await?;
-        let physical = match threads {
-            Some(threads) => threads.distribute(physical)?,
-            None => rules::after_gathering(physical)?,
-        };
-
-        let runtime = self.runtime(account, spill_space.clone())?;
-        let config = state.config().clone();
-        let config = config.with_extension(Arc::new(key_filters)).with_extension(Arc::new(spill_space.clone()));
-        physical.execute(0, Arc::new(TaskContext::from(state).with_session_config(config).with_runtime(runtime)))
+    /// Starts a plan that has one partition. Its operators reserve what they hold in the account, and spill or fail with
+    /// 53200 where that refuses.
+    pub fn start(&self, plan: &Plan, account: Arc<Account>, space: &SpillSpace) -> Result<SendableRecordBatchStream> {
+        let config = self.config.clone().with_extension(Arc::new(space.clone()));
+        let runtime = self.runtime(account, space.clone())?;
+        plan.execute(0, Arc::new(TaskContext::default().with_session_config(config).with_runtime(runtime)))
     }
 
     /// For operators that reserve what they hold in an account, and spill to this space.
     pub fn runtime(&self, account: Arc<Account>, space: SpillSpace) -> Result<Arc<RuntimeEnv>> {
         let disk_manager = Arc::new(spill::disk_manager(&space).build()?);
         let memory_pool = Arc::new(QueryPool { account, space, reserved_bytes: AtomicUsize::new(0) });
-        Ok(Arc::new(RuntimeEnv { memory_pool, disk_manager, ..(**self.state.runtime_env()).clone() }))
+        Ok(Arc::new(RuntimeEnv { memory_pool, disk_manager, ..self.runtime.clone() }))
     }
 }
 
 /// The settings of all our plans.
 pub(crate) fn config() -> SessionConfig {
-    let mut config = SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN);
-    // DataFusion proves more logical expressions non-null than physical ones, and would refuse to aggregate over those.
-    config.options_mut().execution.skip_physical_aggregate_schema_check = true;
-    config
+    SessionConfig::new().with_target_partitions(1).with_sort_spill_reservation_bytes(SORT_BYTES_MIN)
 }
 
 /// A query's account as DataFusion sees it.

@@ -1,7 +1,7 @@
 //! The executor: runs a [`QueryPlan`] in a transaction.
 //!
 //! ```text
-//!   plan ─▶ physical ─┬ one row by its key, without operators
+//!   plan ─▶ modes ────┬ one row by its key, without operators
 //!                     ├ row operators
 //!                     ├ vectorized operators ─▶ DataFusion
 //!                     └ distributed subtrees ─▶ flows at the leaseholders
@@ -34,9 +34,8 @@ mod kernels;
 mod lock;
 mod locking_cursor;
 mod lookup;
-mod mode;
+mod modes;
 mod open;
-mod physical;
 mod pipeline;
 mod point;
 mod projection;
@@ -50,6 +49,7 @@ mod sort;
 mod sorter;
 mod source;
 mod spans;
+mod start;
 mod stored_rows;
 mod subquery;
 mod sum;
@@ -112,7 +112,7 @@ pub struct Execution<'p> {
     /// Whether the settings allow batches.
     vectorizes: bool,
     /// The mode of each operator.
-    physical: physical::Modes<'p>,
+    modes: modes::ResolvedModes<'p>,
     /// Present while it runs on its session's thread and can leave it.
     handoff: Option<&'p handoff::Handoff>,
     /// It is large, so its scans go through the column cache.
@@ -164,7 +164,7 @@ impl<'p> Execution<'p> {
             rows_left: usize::MAX,
             demand: Demand::All,
             vectorizes: false,
-            physical: physical::Modes::default(),
+            modes: modes::ResolvedModes::default(),
             handoff: None,
             uses_column_cache: false,
             started: BTreeMap::new(),

@@ -17,6 +17,7 @@
 pub mod arrow_type;
 mod estimate;
 pub mod logical;
+pub mod modes;
 pub mod mutation;
 mod optimizer;
 pub mod physical;

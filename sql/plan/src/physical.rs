@@ -8,6 +8,8 @@ mod postpone;
 mod prune;
 
 pub(crate) use index_only::covering_index;
+pub(crate) use plan::modes::Test;
+pub use plan::modes::{BatchForm, Conditions, Exchange, Location, Modes, When};
 pub use plan::mutation::{
     Action, ChangePlan, ConflictPlan, ConflictUpdate, MergeClause, Mutation, NewRowsPlan, ScanLocking, TargetRows,
     TargetScan,
@@ -18,16 +20,13 @@ pub use plan::rules::{Computed, PartitionKey, RowCheck, RulesPlan, TriggersPlan}
 pub use plan::{CtePlan, NodeId, PhysicalNode, PhysicalPlan, Subplans};
 pub use sql_bind::tree::{Access, Bound, Equal, Path, Probe, Scan, SearchOperator, SetOperation};
 
-use sql_bind::tree::{Columns, Expr, Node, Rel, SetKind};
-use sql_error::stack::level;
+use sql_bind::tree::{Columns, Expr, Rel};
 
 use crate::logical::Context;
 
 /// How the rows of a query are used.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
-    /// It runs for each row of an enclosing query.
-    pub is_repeated: bool,
     /// It is a test of existence.
     pub needs_one_row: bool,
     /// Its statement locks and changes the rows.
@@ -43,7 +42,6 @@ pub(crate) fn build(rel: &mut Rel, outputs: &mut [Expr], usage: Usage, context: 
     }
 
     index_only::mark(rel, usage.locks_rows);
-    choose_engine(rel, usage.is_repeated);
     batching::mark(rel, usage.needs_one_row.then_some(1));
 }
 
@@ -52,25 +50,4 @@ pub(crate) fn prune(rel: &mut Rel, outputs: &[Expr]) {
     let mut needed = Columns::new();
     outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
     prune::prune(rel, &needed);
-}
-
-/// DataFusion takes sorts, aggregates and hash joins that run once and may be large. Answers whether this may be.
-fn choose_engine(rel: &mut Rel, is_repeated: bool) -> bool {
-    let mut is_large = match &rel.node {
-        Node::Scan(scan) => !scan.access.is_point(&scan.table),
-        node => matches!(node, Node::Functions(..) | Node::Cte(..) | Node::Step(..) | Node::WorkTable(..)),
-    };
-    for (place, input) in rel.inputs.iter_mut().enumerate() {
-        let is_repeated = match (&rel.node, place) {
-            (Node::Probe(probe), 0) => !probe.outer.is_empty(),
-            (Node::Probe(_) | Node::Join(..), 1) => true,
-            (Node::SetOperation(set), 1) if matches!(set.kind, SetKind::Recursive(_)) => true,
-            _ => is_repeated,
-        };
-        is_large |= level(|| choose_engine(input, is_repeated));
-    }
-    rel.is_vectorized |=
-        matches!(rel.node, Node::Sort(..) | Node::Aggregate(_) | Node::Window(_) | Node::SetOperation(_));
-    rel.is_vectorized &= is_large && !is_repeated;
-    is_large
 }

@@ -49,14 +49,16 @@ impl QueryPlan {
             .iter()
             .map(|(id, subquery)| (*id, Arc::new(converter.convert(subquery.rel.clone()))))
             .collect();
-        Arc::new(QueryPlan {
+        let mut plan = QueryPlan {
             root,
             subplans,
             outputs,
             columns: planner.context.take_columns(),
             traits,
             ..QueryPlan::default()
-        })
+        };
+        plan.derive_modes();
+        Arc::new(plan)
     }
 }
 
@@ -120,7 +122,7 @@ impl Planner {
             return;
         }
         let cte = Arc::make_mut(shared);
-        let usage = Usage { is_repeated: !cte.outer.is_empty(), ..Usage::default() };
+        let usage = Usage::default();
         cte.rel = self.plan_nested(std::mem::take(&mut cte.rel), &cte.columns, usage);
         self.planned().ctes.insert(shared.id, shared.clone());
     }
@@ -137,11 +139,7 @@ impl Planner {
             }
 
             let subquery = Arc::make_mut(shared);
-            let usage = Usage {
-                is_repeated: !subquery.outer.is_empty(),
-                needs_one_row: subquery.kind == SubqueryKind::Exists,
-                locks_rows: false,
-            };
+            let usage = Usage { needs_one_row: subquery.kind == SubqueryKind::Exists, locks_rows: false };
             subquery.rel = self.plan_nested(std::mem::take(&mut subquery.rel), &subquery.columns, usage);
             self.planned().subqueries.insert(shared.id, shared.clone());
         });

@@ -29,7 +29,7 @@ impl QueryPlan {
         for BoundCte { name, body, is_read, is_recursive } in statement.ctes {
             let mut plan = plan_body(body);
             if plan.mutation().is_none() && advances_effects(&plan, &ctes) {
-                plan.traits = plan.traits | Traits::VOLATILE | Traits::EFFECTS;
+                plan = plan.with_traits(Traits::VOLATILE | Traits::EFFECTS);
             }
             ctes.push(SharedCte { name, plan: Arc::new(plan), is_read, is_recursive });
         }
@@ -72,7 +72,7 @@ fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite) -
     let is_row_by_row = returning_has_effects || batching::is_order_sensitive(&action, &input);
     if is_row_by_row && (input.traits.has(Traits::EFFECTS) || batching::returns_setting(&input)) {
         // The input must compute each row only after the previous one has been written.
-        input = Arc::new(QueryPlan { traits: input.traits | Traits::SEES_WRITES, ..unshared(input) });
+        input = Arc::new(unshared(input).with_traits(Traits::SEES_WRITES));
     }
 
     let action = plan_action(action, &input, values);

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -26,19 +25,11 @@ const BATCHES_IN_MEMORY: usize = 32;
 /// A top-N sort holds its rows several times over, and cannot spill.
 const TOP_ROW_COPIES: usize = 4;
 
-/// Defers the start of each operator that makes batches of its own until its first input arrives.
-pub(super) fn fit_operators(plan: Plan) -> Result<Plan> {
-    let defer = |operator: Plan| {
-        if !(operator.is::<SortExec>() || operator.is::<AggregateExec>() || operator.is::<FilterExec>()) {
-            return Ok(Transformed::no(operator));
-        }
-        let deferred =
-            |partition| Arc::new(Deferred { operator: operator.clone(), partition }) as Arc<dyn PartitionStream>;
-        let partitions = (0..operator.properties().partitioning.partition_count()).map(deferred).collect();
-        let plan = StreamingTableExec::try_new(operator.schema(), partitions, None, [], false, None)?;
-        Ok(Transformed::yes(Arc::new(plan) as Plan))
-    };
-    plan.transform_up(defer).data()
+/// Defers the start of a sort, aggregate or filter until its first input arrives.
+pub(crate) fn with_fitted_batches(operator: &Plan) -> Result<Plan> {
+    let deferred = |partition| Arc::new(Deferred { operator: operator.clone(), partition }) as Arc<dyn PartitionStream>;
+    let partitions = (0..operator.properties().partitioning.partition_count()).map(deferred).collect();
+    Ok(Arc::new(StreamingTableExec::try_new(operator.schema(), partitions, None, [], false, None)?))
 }
 
 pub(super) fn row_bytes(batch: &RecordBatch) -> usize {

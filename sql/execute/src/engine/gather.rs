@@ -6,19 +6,17 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
-use datafusion::physical_plan::{Distribution, ExecutionPlan, ExecutionPlanProperties};
 use futures::{StreamExt, TryStreamExt, stream};
 use sql_context::apart::{Apart, Items};
 use sql_error::stack::DeepStream;
 
-use super::{from_datafusion, rules, to_datafusion};
-
-type Plan = Arc<dyn ExecutionPlan>;
+use super::streams::Plan;
+use super::{from_datafusion, to_datafusion};
 
 /// Where a parallel plan runs.
 #[derive(Clone, Debug)]
@@ -29,24 +27,10 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Gathers at the top, and wherever an operator needs all rows of an input that has several partitions.
-    pub(super) fn distribute(&self, plan: Plan) -> Result<Plan> {
-        let plan = plan.transform_up(|operator| {
-            let mut needs = operator.input_distribution_requirements().into_per_child().into_iter();
-            operator.map_children(|input| match needs.next() {
-                Some(Distribution::SinglePartition) if input.output_partitioning().partition_count() > 1 => {
-                    self.gather(input).map(Transformed::yes)
-                }
-                _ => Ok(Transformed::no(input)),
-            })
-        });
-        self.gather(plan?.data)
-    }
-
     /// The batches of all partitions, as they come. Dropping the stream has their threads stop.
-    fn gather(&self, input: Plan) -> Result<Plan> {
+    pub fn gather(&self, input: Plan) -> Result<Plan> {
         let schema = input.schema();
-        let gather = Gather { input: rules::after_gathering(input)?, threads: self.clone() };
+        let gather = Gather { input, threads: self.clone() };
         Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(gather)], None, [], false, None)?))
     }
 }

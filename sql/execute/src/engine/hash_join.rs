@@ -10,7 +10,7 @@ mod partitioned;
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::concat_batches;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, internal_datafusion_err};
@@ -20,7 +20,6 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::joins::HashJoinExec;
-use datafusion::physical_plan::projection::{EmbeddedProjection, ProjectionExec, try_embed_projection};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
@@ -30,8 +29,9 @@ use shortcuts::Shortcut;
 use sql_context::interrupt;
 
 use super::batch_size::{fitted, peek_row_bytes, row_bytes};
+use super::key_filter::{KeyFilter, KeySet};
 use super::streams::{Batches, Plan, Slot, slots_plan, stream_plan};
-use super::{KeyFilters, to_datafusion};
+use super::to_datafusion;
 use crate::columns::batch_bytes;
 use crate::spill::{SpillSpace, UNSPILLED_BYTES};
 
@@ -41,15 +41,19 @@ const ENTRY_BYTES: usize = 40;
 /// The output of each partition, once one of them has read the build side. Each takes its own.
 type Outputs = Option<Result<Vec<Option<Batches>>, Arc<DataFusionError>>>;
 
-pub(super) struct SpillingJoinExec {
+/// The filters to fill, each with the position of its key among the columns of the build side.
+type KeyFilters = Vec<(usize, Arc<KeyFilter>)>;
+
+pub(crate) struct SpillingJoinExec {
     join: Arc<HashJoinExec>,
+    key_filters: KeyFilters,
     properties: Arc<PlanProperties>,
     outputs: Arc<tokio::sync::Mutex<Outputs>>,
 }
 
 impl SpillingJoinExec {
     /// REQUIRES: the join is not a full one, and all its partitions share one hash table.
-    pub fn new(join: HashJoinExec) -> Self {
+    pub fn new(join: HashJoinExec, key_filters: KeyFilters) -> Self {
         // Spilling loses the order of the probe side.
         let properties = PlanProperties::new(
             EquivalenceProperties::new(join.schema()),
@@ -57,12 +61,21 @@ impl SpillingJoinExec {
             EmissionType::Both,
             Boundedness::Bounded,
         );
-        SpillingJoinExec { join: Arc::new(join), properties: Arc::new(properties), outputs: Arc::default() }
+        SpillingJoinExec {
+            join: Arc::new(join),
+            key_filters,
+            properties: Arc::new(properties),
+            outputs: Arc::default(),
+        }
     }
 }
 
 /// Reads the build side, and returns the output of each partition. If the join spills, the first partition gives all rows.
-async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec<Option<Batches>>> {
+async fn start(
+    join: Arc<HashJoinExec>,
+    key_filters: KeyFilters,
+    context: Arc<TaskContext>,
+) -> Result<Vec<Option<Batches>>> {
     let config = context.session_config();
     let space: Arc<SpillSpace> = config.get_extension().ok_or_else(|| internal_datafusion_err!("no spill space"))?;
     let reservation = MemoryConsumer::new("hash join input").register(context.memory_pool());
@@ -84,8 +97,8 @@ async fn start(join: Arc<HashJoinExec>, context: Arc<TaskContext>) -> Result<Vec
 
     let build = concat_batches(&input.schema(), &batches)?;
     drop((input, batches, reservation));
-    if let Some(filters) = config.get_extension::<KeyFilters>() {
-        filters.publish(&build);
+    for (position, filter) in key_filters {
+        filter.get_or_init(|| KeySet::of(build.column(position).as_primitive()));
     }
     probe(&join, build, &context)
 }
@@ -144,22 +157,19 @@ impl ExecutionPlan for SpillingJoinExec {
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        Ok(Arc::new(Self::new(with_inputs(&self.join, children)?)))
-    }
-
-    fn try_swapping_with_projection(&self, projection: &ProjectionExec) -> Result<Option<Plan>> {
-        try_embed_projection(projection, self)
+        Ok(Arc::new(Self::new(with_inputs(&self.join, children)?, self.key_filters.clone())))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let join = self.join.clone();
+        let key_filters = self.key_filters.clone();
         let outputs = self.outputs.clone();
         let output = async move {
             let mut outputs = outputs.lock().await;
             if outputs.is_none() {
                 // The others must not read the rest of the build side if this partition stops halfway.
                 *outputs = Some(Err(Arc::new(to_datafusion(sql_error::SqlError::cancelled()))));
-                *outputs = Some(Box::pin(start(join, context)).await.map_err(Arc::new));
+                *outputs = Some(Box::pin(start(join, key_filters, context)).await.map_err(Arc::new));
             }
             match outputs.as_mut().expect("it has just been set") {
                 Ok(outputs) => Ok(stream::iter(outputs.get_mut(partition).and_then(Option::take)).flatten()),
@@ -171,12 +181,6 @@ impl ExecutionPlan for SpillingJoinExec {
         let batches =
             stream::once(output).try_flatten().map(|batch| interrupt::check().map_err(to_datafusion).and(batch));
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
-    }
-}
-
-impl EmbeddedProjection for SpillingJoinExec {
-    fn with_projection(&self, projection: Option<Vec<usize>>) -> Result<Self> {
-        self.join.with_projection(projection).map(Self::new)
     }
 }
 

@@ -1,36 +1,16 @@
 //! The integer keys of a hash join's build side, with which a scan on its probe side drops rows early.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
-use arrow::array::{AsArray, Int64Array, RecordBatch};
+use arrow::array::Int64Array;
 use arrow::compute::{max, min};
 
 /// A bitmap has one bit for each value of the key range, unless that exceeds both of these limits.
 const EXACT_BITS_MAX: u64 = 1 << 23;
 const BITS_PER_KEY_MAX: u64 = 16;
 
-/// A plan's filters, by the name of the build side's key column. Only one join has a column of that name.
-#[derive(Default)]
-pub(crate) struct KeyFilters(BTreeMap<String, Arc<KeyFilter>>);
-
 /// Empty until the build side has been read, and for good if that spills.
 pub(crate) type KeyFilter = OnceLock<KeySet>;
-
-impl KeyFilters {
-    pub fn add(&mut self, column: String) -> Arc<KeyFilter> {
-        self.0.entry(column).or_default().clone()
-    }
-
-    /// Fills the filters of a join from its whole build side.
-    pub(super) fn publish(&self, build: &RecordBatch) {
-        for (field, keys) in build.schema_ref().fields().iter().zip(build.columns()) {
-            if let (Some(filter), Some(keys)) = (self.0.get(field.name()), keys.as_primitive_opt()) {
-                filter.get_or_init(|| KeySet::of(keys));
-            }
-        }
-    }
-}
 
 /// A superset of some integers.
 pub(crate) struct KeySet {
@@ -43,7 +23,7 @@ pub(crate) struct KeySet {
 }
 
 impl KeySet {
-    fn of(keys: &Int64Array) -> Self {
+    pub(super) fn of(keys: &Int64Array) -> Self {
         const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
         let least = min(keys).unwrap_or(0);
         let distance_max = max(keys).unwrap_or(0).abs_diff(least);

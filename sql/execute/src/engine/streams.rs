@@ -15,7 +15,7 @@ use futures::stream::BoxStream;
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 
-pub(super) type Plan = Arc<dyn ExecutionPlan>;
+pub(crate) type Plan = Arc<dyn ExecutionPlan>;
 pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 pub(super) fn stream_plan(schema: SchemaRef, batches: Batches) -> Result<Plan> {

@@ -15,11 +15,11 @@ use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Columns, Expr};
 use sql_context::memory::Account;
 use sql_error::SqlError;
+use sql_plan::modes::sees_changing_settings;
 use sql_plan::physical::{PhysicalPlan, Scan};
 use txn::{ScanRequest, Span};
 
 use super::cursor::{Batches, Operator};
-use super::kernels::sees_changing_settings;
 use super::{Execution, Result, aside, aside_async};
 use crate::column_cache::ColumnKey;
 use crate::columns::{BATCH_ROWS, BatchBuilder};
@@ -48,7 +48,7 @@ impl<'p> ColumnScan<'p> {
     pub fn new(rel: &'p PhysicalPlan, scan: &'p Scan, rest: ScanRequest, run: &Execution<'p>) -> Option<Self> {
         let (conditions, mut is_correlated) = (rel.unfiltered().0, false);
         scan.access.for_each_expr(&mut |value| is_correlated |= value.uses(|_| true));
-        if is_correlated || conditions.iter().any(|condition| sees_changing_settings(condition, run.plan)) {
+        if is_correlated || conditions.iter().any(|condition| sees_changing_settings(condition, run.plan.traits)) {
             return None;
         }
         let used: Columns = conditions.iter().flat_map(Expr::columns).chain(rel.columns.iter().copied()).collect();

@@ -8,7 +8,6 @@ use sql_error::stack::level_async;
 use sql_plan::physical::PhysicalPlan;
 use tokio::time::Instant;
 
-use super::mode::Mode;
 use super::{Execution, Result, is_row_error};
 use crate::columns::BatchBuilder;
 
@@ -194,7 +193,7 @@ fn now() -> Instant {
 
 /// Whether an operator is opened as one that has [`Operator::batches`].
 fn opens_with_batches(rel: &PhysicalPlan, run: &Execution<'_>) -> bool {
-    let has_batches = || rel.as_scan().is_some() || run.physical.mode(rel) != Mode::Rows;
+    let has_batches = || rel.as_scan().is_some() || run.modes.gives_batches(rel);
     run.vectorizes && has_batches() && !run.started.contains_key(&rel.id)
 }
 

@@ -1,4 +1,4 @@
-//! Distributed execution. `datafusion-distributed` cuts DataFusion's plan into stages, between which rows are
+//! Distributed execution. DataFusion's plan is cut into stages of `datafusion-distributed`, between which rows are
 //! shuffled, broadcast or gathered; a flow is what one node does for one such query.
 //!
 //! ```text
@@ -46,3 +46,4 @@ pub(super) use gateway::{Failure, Outcome, execute};
 pub use host::set_up_flow;
 pub(super) use parts::relearn;
 pub(super) use placement::{Placement, table_scan_below};
+pub(super) use stages::Stages;

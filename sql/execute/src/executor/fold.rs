@@ -8,7 +8,7 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, GroupsAccumulator, Signature, Volatility,
+    Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 use sql_context::interrupt;
 use sql_error::SqlError;
@@ -31,10 +31,6 @@ impl Fold {
 
     pub fn function(self) -> AggregateUDF {
         AggregateUDF::new_from_impl(FoldFunction(self, Signature::any(1, Volatility::Immutable)))
-    }
-
-    pub fn call(self, values: Expr) -> Expr {
-        self.function().call(vec![values])
     }
 }
 

@@ -16,7 +16,6 @@ use arrow::compute::{and_kleene, is_not_null, is_null, max, min, not, or_kleene}
 use arrow::datatypes::{DataType, Float64Type};
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Traits};
-use sql_plan::QueryPlan;
 use sql_plan::arrow_type::{data_type, to_scalar};
 use sql_types::{BinaryOperator, Datum, PgType};
 
@@ -44,15 +43,6 @@ pub(super) struct Operands<'a> {
 pub(super) fn constant(expr: &Expr, context: &EvalContext<'_>) -> Option<Datum> {
     let varies = expr.traits.has(Traits::VOLATILE | Traits::WAITS | Traits::COSTLY) || expr.uses(|_| true);
     if varies { None } else { expr.eval(context).ok() }
-}
-
-/// Whether an expression depends on settings that its statement may change from row to row.
-pub(super) fn sees_changing_settings(expr: &Expr, plan: &QueryPlan) -> bool {
-    let mut depends = false;
-    if plan.traits.has(Traits::SEES_WRITES) {
-        expr.walk(&mut |part| depends |= sql_bind::depends_on_session(part));
-    }
-    depends
 }
 
 impl Operands<'_> {

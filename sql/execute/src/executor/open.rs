@@ -8,7 +8,7 @@ use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::cursor::Opened;
 use super::lookup::LookupCache;
-use super::mode::Mode;
+use super::modes::Mode;
 use super::{
     Execution, Result, aggregate, buffer, join, lock, pipeline, scan, set_operation, sort, source, system_scan,
     vectorized, window,
@@ -20,7 +20,7 @@ pub(super) fn open<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) ->
         return Box::pin(std::future::ready(Ok(Box::new(prefetched) as Opened<'p>)));
     }
 
-    match run.physical.mode(rel) {
+    match run.modes.of(rel) {
         Mode::Rows if overflow::applies(rel, run) => Box::pin(overflow::open(rel, run)),
         Mode::Rows => open_rows(rel, run),
         Mode::Vectorized => open_vectorized(rel, run),
@@ -37,7 +37,7 @@ pub(super) fn open<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) ->
 fn open_vectorized<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<Opened<'p>>> {
     Box::pin(async move {
         run.scale_up().await;
-        if vectorized::takes(rel, run.plan) { vectorized::open(rel, run).await } else { open_rows(rel, run).await }
+        if rel.modes.form.is_operator() { vectorized::open(rel, run).await } else { open_rows(rel, run).await }
     })
 }
 

@@ -144,7 +144,7 @@ pub(super) async fn limit<'p>(
     if let PhysicalNode::Scan(scan) = &input.rel.node
         && left > 0
         && skipped > 0
-        && run.physical.placement(input.rel).is_none()
+        && run.modes.placement(input.rel).is_none()
         && !scan.access.is_lookup()
         && scan.access.paths.iter().all(|path| path.index.is_some() || !scan.access.wanted.is_empty())
     {

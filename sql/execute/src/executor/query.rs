@@ -22,7 +22,7 @@ use txn::LockStrength;
 use super::cursor::Cursor;
 use super::demand::Demand;
 use super::handoff::Handoff;
-use super::physical::{Start, is_before_writes, is_paced};
+use super::start::{Start, is_before_writes, is_paced};
 use super::{Execution, Result, aside, is_row_error};
 use crate::columns::{BatchBuilder, ColumnRows};
 use crate::{Batch, RowStream, Running};

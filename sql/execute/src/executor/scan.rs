@@ -8,13 +8,13 @@ use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Expr, Traits};
 use sql_context::memory::Account;
+use sql_plan::modes::LARGE_ROWS;
 use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::RowCodec;
 use txn::{KeyValue, LockStrength, ScanRequest};
 
 use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
-use super::mode::LARGE_ROWS;
 use super::{Execution, Reader, Result, aside, aside_async};
 use crate::columns::BatchBuilder;
 

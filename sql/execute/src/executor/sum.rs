@@ -11,7 +11,7 @@ use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, GroupsAccumulator, Signature, Volatility,
+    Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 use sql_context::interrupt;
 use sql_error::SqlError;
@@ -22,18 +22,14 @@ use super::fold::Fold;
 use crate::columns::{ColumnBuilder, Decimals, datum_at};
 use crate::engine::to_datafusion;
 
-/// Of integers or numerics.
-pub(super) fn exact_sum(values: Expr) -> Expr {
-    aggregate().call(vec![values])
-}
-
 /// All aggregates that a plan may name.
 pub(super) fn all_aggregates() -> Vec<Arc<AggregateUDF>> {
-    let own = [aggregate()].into_iter().chain(Fold::ALL.map(Fold::function));
+    let own = [exact_sum()].into_iter().chain(Fold::ALL.map(Fold::function));
     [count_udaf(), sum_udaf(), min_udaf(), max_udaf()].into_iter().chain(own.map(Arc::new)).collect()
 }
 
-fn aggregate() -> AggregateUDF {
+/// Of integers or numerics.
+pub(super) fn exact_sum() -> AggregateUDF {
     AggregateUDF::new_from_impl(ExactSum { signature: Signature::variadic_any(Volatility::Immutable) })
 }
 

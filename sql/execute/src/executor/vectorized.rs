@@ -1,11 +1,11 @@
 //! The operators that work on Arrow batches: large sorts, aggregates, hash joins, windows and set operations.
 //!
 //! ```text
-//!   PhysicalPlan ─ lower ─▶ LogicalPlan ─ DataFusion's physical planner ─▶ its operators ─▶ batches ─▶ rows
-//!                      └ leaves: whatever else the plan has, asked for a batch at a time
+//!   PhysicalPlan ─ builder ─▶ DataFusion's ExecutionPlan ─▶ batches ─▶ rows
+//!                                └ leaves: whatever else the plan has, asked for a batch at a time
 //! ```
 //!
-//! Only what DataFusion computes exactly as PostgreSQL does is left to it. Other expressions are ours, as its functions; and where
+//! Only what DataFusion computes exactly as PostgreSQL does is left to it. Expressions are ours, as its functions; and where
 //! equal values may differ in their bytes, it sorts and joins by their keys.
 //!
 //! A large scan whose order does not matter is shared out among workers, each of which takes the next batch when it is ready for one:
@@ -23,17 +23,16 @@
 //!
 //! Source: Leis and others, "Morsel-Driven Parallelism" (2014).
 
-mod capability;
+mod builder;
 mod expressions;
+mod fragment;
 mod grouping;
 mod leaves;
-mod lower;
 pub(super) mod over_nodes;
 mod plan;
 mod set_operation;
+mod site;
 mod window;
-
-pub(super) use capability::{gives_batches, outline, takes};
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
@@ -45,12 +44,12 @@ use super::{Execution, Result};
 use crate::columns::{BatchBuilder, load_datum};
 use plan::RunningPlan;
 
-/// REQUIRES: [`takes`].
+/// REQUIRES: the operator has a batch form of its own.
 pub(super) async fn open<'p>(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     let source: Box<dyn Batches<'p> + 'p> = match &rel.node {
         PhysicalNode::Window(window) => Box::new(window::Windows::new(rel, window, run).await?),
-        PhysicalNode::SetOperation(set) => set_operation::open(rel, set, run).await?,
-        _ => Box::new(RunningPlan::start(rel, run, |lowering| lowering.whole(rel)).await?),
+        PhysicalNode::SetOperation(set) => set_operation::open(rel, set, run)?,
+        _ => Box::new(RunningPlan::start(rel, run, |builder| builder.whole())?),
     };
     let builder = leaves::builder_for(rel, run.plan);
     Ok(Box::new(Vectorized {

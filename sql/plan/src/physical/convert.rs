@@ -44,7 +44,16 @@ impl Converter {
             Node::SetOperation(inner) => PhysicalNode::SetOperation(inner),
         };
         self.nodes += 1;
-        PhysicalPlan { id: NodeId(self.nodes), node, inputs, columns, rows, is_vectorized, lookahead_rows }
+        PhysicalPlan {
+            id: NodeId(self.nodes),
+            node,
+            inputs,
+            columns,
+            rows,
+            is_vectorized,
+            lookahead_rows,
+            ..PhysicalPlan::default()
+        }
     }
 
     fn cte(&mut self, cte: &Cte) -> Arc<CtePlan> {

@@ -1,5 +1,6 @@
 //! The physical plan: a tree of operators, from which row cursors, DataFusion's operators and EXPLAIN are built.
 
+pub(super) mod modes;
 pub(super) mod mutation;
 pub(super) mod projection;
 pub(super) mod query;
@@ -35,8 +36,10 @@ pub struct PhysicalPlan {
     pub columns: Vec<ColumnId>,
     /// The estimated number of rows of one run.
     pub rows: f64,
-    /// Whether DataFusion may execute it.
+    /// Marks a hash join that may read either input first and whole, and whose order nobody needs.
     pub is_vectorized: bool,
+    /// How and where it can run.
+    pub modes: modes::Modes,
     /// The number of input rows whose index lookups form the first batch. Zero disables batching.
     pub lookahead_rows: usize,
 }

@@ -3,9 +3,9 @@
 use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
 use super::Printer;
-use crate::executor::mode::Mode;
-use crate::executor::physical::Start;
-use crate::executor::{Demand, vectorized};
+use crate::executor::Demand;
+use crate::executor::modes::Mode;
+use crate::executor::start::Start;
 use crate::report::{PlanNode, Property};
 
 impl Printer<'_, '_> {
@@ -16,7 +16,7 @@ impl Printer<'_, '_> {
             Some(statistics) => statistics.overflowed_after.is_some(),
             None => is_within_batches && self.run.statistics.is_some(),
         };
-        (has_overflowed || self.run.physical.mode(rel) != Mode::Rows) && vectorized::takes(rel, self.run.plan)
+        (has_overflowed || self.run.modes.of(rel) != Mode::Rows) && rel.modes.form.is_operator()
     }
 
     /// Describes `rel`, together with the filters and computed columns from `top` down to it.
@@ -30,7 +30,7 @@ impl Printer<'_, '_> {
         let run = self.run;
         let statistics = self.statistics(rel).unwrap_or_default();
         if matches!(rel.node, PhysicalNode::Scan(_))
-            && let Some(placement) = run.physical.placement_of_scan(rel)
+            && let Some(placement) = run.modes.placement_of_scan(rel)
         {
             node.detail("Pushed Down", placement.pushed_down.to_owned());
             if run.statistics.is_some() {
@@ -41,7 +41,7 @@ impl Printer<'_, '_> {
 
         let merged = std::iter::successors(Some(top), |above| above.inputs.first().filter(|_| above.id != rel.id));
         for operator in merged {
-            let Some(placement) = run.physical.placement(operator) else { continue };
+            let Some(placement) = run.modes.placement(operator) else { continue };
             let counted = self.statistics(operator).unwrap_or_default();
             node.detail("Distributed", placement.exchange_name().to_owned());
             node.details.push(number("Nodes Planned", placement.spec.node_count()));

@@ -6,7 +6,7 @@ use sql_plan::physical::{Action, Mutation, PhysicalPlan, PlanId, QueryPlan};
 
 use super::{Printer, VARYING_WIDTH};
 use crate::Running;
-use crate::executor::physical::Modes;
+use crate::executor::modes::ResolvedModes;
 use crate::executor::{Demand, Execution};
 use crate::profile::Attached;
 use crate::report::{Constants, Guess, PlanNode, Property, modifying};
@@ -17,7 +17,7 @@ pub struct Explanation<'p> {
     running: &'p Running,
     constants: Constants,
     /// Chosen in advance, because the statement's own writes would change the choice.
-    modes: BTreeMap<PlanId, Modes<'p>>,
+    modes: BTreeMap<PlanId, ResolvedModes<'p>>,
 }
 
 impl<'p> Explanation<'p> {
@@ -31,7 +31,7 @@ impl<'p> Explanation<'p> {
             }
         }
 
-        let modes = parts.into_iter().map(|part| (part.id, Execution::planned(running, part, Demand::All).physical));
+        let modes = parts.into_iter().map(|part| (part.id, Execution::planned(running, part, Demand::All).modes));
         Explanation { plan, running, constants, modes: modes.collect() }
     }
 
@@ -85,7 +85,7 @@ impl<'p> Explanation<'p> {
     fn operators(&mut self, plan: &'p QueryPlan) -> Vec<PlanNode> {
         let counted = self.running.profile.as_ref().map(|profile| profile.of_plan(plan.id)).unwrap_or_default();
         let run = Execution {
-            physical: self.modes.remove(&plan.id).unwrap_or_default(),
+            modes: self.modes.remove(&plan.id).unwrap_or_default(),
             flow_failures: counted.flow_failures,
             ..Execution::new(self.running, plan)
         };

@@ -9,7 +9,7 @@ use arrow::array::RecordBatch;
 use async_methods::async_methods;
 use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
 use datafusion::error::Result;
-use datafusion::execution::{SessionStateBuilder, TaskContext};
+use datafusion::execution::TaskContext;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::prelude::SessionConfig;
@@ -27,10 +27,10 @@ use sql_error::stack::with_room;
 use url::Url;
 
 use super::exchange::receive;
-use super::operators::{Codec, Plan};
+use super::operators::Codec;
 use super::repeatable::with_inline_shuffles;
 use super::shared::{Flow, LEVELS, Request, SetPlan};
-use crate::engine::{self, to_datafusion};
+use crate::engine::{self, Plan, to_datafusion};
 use crate::executor::sum;
 
 /// What the library calls a node.
@@ -39,15 +39,17 @@ pub(super) fn url_of(node: u64) -> Url {
 }
 
 impl Flow {
-    /// DataFusion as the plans of this flow need it.
-    pub fn session(self: &Arc<Self>, config: SessionConfig) -> SessionStateBuilder {
+    /// The context in which the plans of this flow are decoded and executed.
+    pub fn context(self: &Arc<Self>, config: SessionConfig) -> Arc<TaskContext> {
         let config = config.with_extension(self.clone()).with_distributed_user_codec(Codec);
-        SessionStateBuilder::new()
-            .with_config(config.with_distributed_channel_resolver(Channels(self.clone())))
-            .with_runtime_env(self.runtime.clone())
-            .with_physical_optimizer_rules(Vec::new())
-            .with_scalar_functions(self.functions.clone())
-            .with_aggregate_functions(sum::all_aggregates())
+        let config = config.with_distributed_channel_resolver(Channels(self.clone()));
+        let scalars = self.functions.iter().map(|function| (function.name().to_owned(), function.clone())).collect();
+        let aggregates =
+            sum::all_aggregates().into_iter().map(|function| (function.name().to_owned(), function)).collect();
+
+        let (higher_order, windows) = Default::default();
+        let runtime = self.runtime.clone();
+        Arc::new(TaskContext::new(None, String::new(), config, scalars, higher_order, aggregates, windows, runtime))
     }
 
     /// Takes in this node's task of a stage that has so many.
@@ -56,7 +58,7 @@ impl Flow {
             return internal_err!("this node has no task of stage {stage}");
         };
         let config = engine::config().with_extension(Arc::new(DistributedTaskContext { task_index, task_count }));
-        let context = self.session(config).build().task_ctx();
+        let context = self.context(config);
         let codec = DistributedCodec::new_combined_with_user(context.session_config());
         let plan = match plan {
             MaybeEncoded::Decoded(plan) => plan,

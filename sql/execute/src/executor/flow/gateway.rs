@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use datafusion::logical_expr::LogicalPlan;
 use futures::future::{join_all, try_join_all};
 use prost::Message;
 use sql_catalog::peer_message;
@@ -18,7 +17,7 @@ use super::shared::{CALL_TIMEOUT, Flow, Report, Request, Setup};
 use super::spec::FlowSpec;
 use super::{result, stages};
 use crate::Running;
-use crate::engine::from_datafusion;
+use crate::engine::{Plan, from_datafusion};
 use crate::executor::Result;
 use crate::peers::Service;
 
@@ -57,7 +56,7 @@ impl Failure {
 /// The first failure of any.
 pub(in crate::executor) async fn execute(
     spec: FlowSpec,
-    plan: LogicalPlan,
+    plan: Plan,
     transaction: LeafInput,
     root: Running,
 ) -> Result<Outcome, Failure> {
@@ -76,7 +75,7 @@ pub(in crate::executor) async fn execute(
     outcome.map_err(|error| Failure { conflict, ..Failure::new(error) })
 }
 
-async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: LogicalPlan) -> Result<Outcome> {
+async fn coordinate(flow: &Arc<Flow>, setup: Setup, plan: Plan) -> Result<Outcome> {
     let mut others = Others { flow, nodes: &flow.spec.nodes[1..] };
     let traced = flow.running.transaction.region_trace().map(|trace| trace.rounds());
     let batches = if flow.spec.is_single_stage {
@@ -121,12 +120,7 @@ fn spans_read_by(node: u64, spec: &FlowSpec, report: &Report) -> Vec<Span> {
 }
 
 /// Runs a plan whose nodes pull from one another, and so must all be set up first and ended together.
-async fn run_stages(
-    flow: &Arc<Flow>,
-    others: &Others<'_>,
-    setup: Bytes,
-    plan: LogicalPlan,
-) -> Result<Items<RecordBatch>> {
+async fn run_stages(flow: &Arc<Flow>, others: &Others<'_>, setup: Bytes, plan: Plan) -> Result<Items<RecordBatch>> {
     // All are waited for, so that none is set up after it was told to end.
     let numbers = join_all(others.nodes.iter().map(|node| flow.ask(*node, Service::FlowSetup, setup.clone()))).await;
     let numbers = numbers.into_iter().collect::<Result<Vec<u64>>>()?;
@@ -143,8 +137,8 @@ async fn run_stages(
     Ok(batches)
 }
 
-async fn collect(flow: Arc<Flow>, plan: LogicalPlan) -> Result<Items<RecordBatch>> {
-    let batches = stages::start(&flow, &plan).await.map_err(from_datafusion)?;
+async fn collect(flow: Arc<Flow>, plan: Plan) -> Result<Items<RecordBatch>> {
+    let batches = stages::start(&flow, plan).map_err(from_datafusion)?;
     result::collect(batches, &flow.runtime).await.map_err(from_datafusion)
 }
 

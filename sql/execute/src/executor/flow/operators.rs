@@ -23,12 +23,10 @@ use txn::Span;
 
 use super::shared::{Flow, LEVELS};
 use super::spec::FlowSpec;
-use crate::engine::{from_datafusion, to_datafusion};
+use crate::engine::{Plan, from_datafusion, to_datafusion};
 use crate::executor::Execution;
 use crate::executor::column_scan::Assignment;
 use crate::executor::cursor::Cursor;
-
-pub(super) type Plan = Arc<dyn ExecutionPlan>;
 
 /// One of the scans of a [`FlowSpec`]. A task reads the parts that are its node's, or all of them if it is the only one.
 #[derive(Clone, Debug)]

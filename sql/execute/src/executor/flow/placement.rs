@@ -1,15 +1,11 @@
-//! Whether a subtree of a plan can be distributed, and which node reads what.
+//! Whether distributing a subtree is possible and pays in this execution, and which node reads what.
 
 use std::sync::Arc;
 
-use datafusion::catalog::TableProvider;
 use kv_types::version::Feature;
 use shortcuts::Shortcut;
-use sql_bind::tree::{AggregateCall, Traits};
-use sql_error::stack::level;
-use sql_plan::logical::StoredTable;
-use sql_plan::physical::{PhysicalNode, PhysicalPlan, Scan};
-use sql_types::PgType;
+use sql_plan::modes::{HashJoin, outline};
+use sql_plan::physical::{Exchange, PhysicalNode, PhysicalPlan, Scan};
 use txn::{ReadKind, Span};
 
 use super::expression::{EXPRESSION_LEVELS_MAX, WireExpr};
@@ -18,10 +14,12 @@ use super::parts::Part;
 use super::pipeline::Pipeline;
 use super::spec::{FlowSpec, ScanSpec};
 use crate::Resources;
+use crate::engine::Plan;
 use crate::executor::{Execution, column_scan, scan};
 
-/// An aggregate with more groups is finished on all nodes, after a shuffle, instead of at the gateway.
-const GATHERED_GROUPS_MAX: f64 = 20_000.0;
+/// A distributed plan must be expected to exchange at most this share of the rows that it reads with the gateway.
+/// Otherwise the gateway's own column cache serves it better.
+const GATEWAY_SHARE_MAX: f64 = 0.2;
 
 /// How large a plan may be. Each scan has threads of its own on every node.
 const OPERATORS_MAX: usize = 48;
@@ -29,7 +27,7 @@ const SCANS_MAX: usize = 8;
 const PIPELINE_STEPS_MAX: usize = 8;
 const PIPELINE_BYTES_MAX: usize = 256 << 10;
 
-/// Lowering adds a few levels to an expression: conjunctions and casts.
+/// Building DataFusion's plan adds a few levels to an expression: conjunctions and casts.
 const PLANNED_LEVELS_MAX: usize = EXPRESSION_LEVELS_MAX - 4;
 
 /// Where a distributed plan runs.
@@ -37,8 +35,10 @@ const PLANNED_LEVELS_MAX: usize = EXPRESSION_LEVELS_MAX - 4;
 pub(in crate::executor) struct Placement<'p> {
     /// Without functions so far.
     pub spec: FlowSpec,
-    /// The leaves that are its scans, in their order. The gateway reads the others.
+    /// The leaves that are its scans, in their order.
     pub scans: Vec<&'p PhysicalPlan>,
+    /// The leaves that the gateway reads.
+    pub local_leaves: Vec<&'p PhysicalPlan>,
     /// The keys of a plan that is a single scan, if it must be read in order and on demand.
     pub ordered_span: Option<Span>,
     /// What the leaseholders compute, in the words of EXPLAIN.
@@ -46,44 +46,59 @@ pub(in crate::executor) struct Placement<'p> {
 }
 
 impl<'p> Placement<'p> {
-    /// For the vectorized `operators` from `top` down, or none if `top` is a scan. The leaseholders read those of `leaves`
-    /// that they can. `None` if the gateway must run the subtree.
-    pub fn of(
-        top: &'p PhysicalPlan,
-        operators: &[&'p PhysicalPlan],
-        leaves: &[&'p PhysicalPlan],
-        run: &mut Execution<'p>,
-    ) -> Option<Self> {
-        if leaves.is_empty() || !can_distribute(top, operators, run) {
+    /// Places a distributable operator. `None` if the gateway must run it, or should unless `is_forced`.
+    pub fn of(top: &'p PhysicalPlan, is_forced: bool, run: &mut Execution<'p>) -> Option<Self> {
+        let (operators, leaves) = outline(top);
+        let is_candidate = |leaf: &PhysicalPlan, run: &Execution<'p>| {
+            let is_large = table_scan_below(leaf).and_then(|(rel, scan)| column_scan::is_large(rel, scan, run));
+            is_forced || Shortcut::DistributedPlan.select(false, is_large == Some(true), true)
+        };
+        if !leaves.iter().any(|leaf| is_candidate(leaf, run)) || !can_send(&operators, run) {
             return None;
         }
         let resources = &run.running.resources;
         let wanted = run.running.view.settings.integer("max_parallel_workers_per_gather")?;
         let partitions = wanted.min(resources.workers.available_permits() / 2).max(1);
 
-        let (mut scans, mut specs, mut ordered_span) = (Vec::new(), Vec::new(), None);
+        let (mut scans, mut local_leaves, mut specs) = (Vec::new(), Vec::new(), Vec::new());
+        let mut ordered_span = None;
         for leaf in leaves {
-            let Some((spec, span)) = place_scan(leaf, partitions, run).filter(|_| scans.len() < SCANS_MAX) else {
-                continue;
-            };
-            scans.push(*leaf);
-            specs.push(spec);
-            ordered_span = (operators.is_empty() && !is_drained(top)).then_some(span);
+            if scans.len() < SCANS_MAX
+                && is_candidate(leaf, run)
+                && let Some((spec, span)) = place_scan(leaf, partitions, run)
+            {
+                scans.push(leaf);
+                specs.push(spec);
+                ordered_span = (operators.is_empty() && !top.modes.is_unordered).then_some(span);
+            } else {
+                local_leaves.push(leaf);
+            }
         }
 
-        let shuffles = |rel: &&PhysicalPlan| match rel.node {
-            PhysicalNode::Aggregate(_) => {
-                Shortcut::ShuffledAggregate.is_taken_at(rel.rows as usize, GATHERED_GROUPS_MAX as usize + 1)
-            }
-            _ => matches!(rel.node, PhysicalNode::Join { .. }),
-        };
-        let is_single_stage = !operators.iter().any(shuffles);
+        let is_single_stage =
+            operators.iter().all(|rel| matches!(rel.modes.exchange, Exchange::None | Exchange::Gather));
         if !is_single_stage && may_read_confined(top, run) {
             return None;
         }
         let spec = FlowSpec::new(resources.database.gateway(), partitions, is_single_stage, specs);
-        let pushed_down = pushed_down(operators, scans.first()?);
-        Some(Placement { spec, scans, ordered_span, pushed_down })
+        let pushed_down = pushed_down(&operators, scans.first()?);
+        let placement = Placement { spec, scans, local_leaves, ordered_span, pushed_down };
+
+        let pays = placement.spec.node_count() > 1 && placement.gateway_share(top, run) <= GATEWAY_SHARE_MAX;
+        (Shortcut::DistributedPlan.is_taken_if(pays) || is_forced).then_some(placement)
+    }
+
+    /// The rows that the gateway reads or receives, as a share of those that the leaseholders read.
+    fn gateway_share(&self, top: &PhysicalPlan, run: &Execution<'_>) -> f64 {
+        let result = match &top.node {
+            PhysicalNode::Sort { wanted, .. } if let Ok(Some(rows)) = run.row_count(wanted) => {
+                top.rows.min(rows as f64)
+            }
+            _ => top.rows,
+        };
+        let local: f64 = self.local_leaves.iter().map(|leaf| leaf.rows).sum();
+        let remote: f64 = self.scans.iter().filter_map(|leaf| table_scan_below(leaf)).map(|(rel, _)| rel.rows).sum();
+        (result + local) / remote
     }
 
     /// One round of an ordered scan: so many pages from the start of `rest`, as far as one node serves it.
@@ -97,20 +112,15 @@ impl<'p> Placement<'p> {
         Placement { spec: FlowSpec::new(resources.database.gateway(), 1, true, vec![scan]), ..self.clone() }
     }
 
-    /// The place of a leaf among its scans.
-    pub fn place_of(&self, leaf: &PhysicalPlan) -> Option<usize> {
-        self.scans.iter().position(|scan| scan.id == leaf.id)
-    }
-
     /// Whether the leaseholders run this table scan.
     pub fn reads(&self, table_scan: &PhysicalPlan) -> bool {
         self.scans.iter().filter_map(|leaf| table_scan_below(leaf)).any(|(rel, _)| rel.id == table_scan.id)
     }
 
-    /// What stands in a logical plan for a leaf that is one of its scans.
-    pub fn table(&self, leaf: &PhysicalPlan) -> Option<Arc<dyn TableProvider>> {
-        let partitions = Arc::new(ScanExec::new(&self.spec, self.place_of(leaf)?));
-        Some(Arc::new(StoredTable::partitioned(table_scan_below(leaf)?.1.clone(), partitions)))
+    /// The operator for a leaf that is one of its scans.
+    pub fn scan(&self, leaf: &PhysicalPlan) -> Option<Plan> {
+        let place = self.scans.iter().position(|scan| scan.id == leaf.id)?;
+        Some(Arc::new(ScanExec::new(&self.spec, place)))
     }
 
     /// How rows move between the nodes, in the words of EXPLAIN.
@@ -157,72 +167,19 @@ fn may_read_confined(top: &PhysicalPlan, run: &Execution<'_>) -> bool {
     false
 }
 
-fn can_distribute(top: &PhysicalPlan, operators: &[&PhysicalPlan], run: &Execution<'_>) -> bool {
+/// Whether other nodes can run these operators, with the values that their constants have in this execution.
+fn can_send(operators: &[&PhysicalPlan], run: &Execution<'_>) -> bool {
+    let context = run.running.eval_context();
+    let has_wire_form = |rel: &&PhysicalPlan| {
+        let mut exprs = Vec::from_iter(HashJoin::of(rel).iter().flat_map(HashJoin::exprs));
+        rel.node.for_each_expr(|expr| exprs.push(expr));
+        exprs.iter().all(|expr| WireExpr::of(expr, &context, PLANNED_LEVELS_MAX).is_some())
+    };
+
     run.running.resources.peers.network.require(Feature::PLANNED_EXCHANGE).is_ok()
-        // Keys and constants are computed once, before the query starts.
-        && !run.plan.traits.has(Traits::SEES_WRITES)
         && !run.running.interleaves_steps()
         && operators.len() <= OPERATORS_MAX
-        // A failure starts the gateway's own inputs again.
-        && !top.traits().has(Traits::EFFECTS)
-        && (operators.is_empty() || reads_all(top))
-        && operators.iter().all(|rel| can_send(rel, rel.id == top.id, run))
-}
-
-/// Whether another node can run a vectorized operator.
-fn can_send(rel: &PhysicalPlan, is_top: bool, run: &Execution<'_>) -> bool {
-    let mut nodes = vec![rel];
-    let mut is_sendable = match &rel.node {
-        PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => true,
-        // An exchange above a sort would lose its order.
-        PhysicalNode::Sort { .. } => is_top,
-        PhysicalNode::Aggregate(aggregate) => {
-            aggregate.sets.is_none() && aggregate.calls.iter().all(|(_, call)| has_partial_state(call))
-        }
-        PhysicalNode::Join { .. } => {
-            nodes.extend([&rel.inputs[1], rel.inputs[1].unfiltered().1]);
-            true
-        }
-        _ => false,
-    };
-
-    let context = run.running.eval_context();
-    for node in nodes {
-        let mut columns = node.inputs.iter().flat_map(|input| &input.columns);
-        is_sendable &= columns.all(|id| run.plan.columns[*id].ty.base.user_oid().is_none());
-        node.node.for_each_expr(|expr| is_sendable &= WireExpr::of(expr, &context, PLANNED_LEVELS_MAX).is_some());
-    }
-    is_sendable
-}
-
-/// Whether an aggregate can be computed in parts, with the same result in any order.
-fn has_partial_state(call: &AggregateCall) -> bool {
-    let is_exact = |ty: PgType| ty.is_integer() || ty == PgType::Numeric;
-    let is_splittable = match call.function.name {
-        "count" | "min" | "max" => true,
-        "sum" | "avg" => call.args.iter().all(|arg| is_exact(arg.ty.base)),
-        _ => false,
-    };
-    is_splittable && !call.is_distinct && call.order.is_empty()
-}
-
-/// Whether the gateway alone would read all its leaves to their ends, as a flow does. Below a LIMIT, a join may never come to most of their rows.
-fn reads_all(rel: &PhysicalPlan) -> bool {
-    matches!(rel.node, PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_))
-        || is_drained(rel)
-        || (passes_rows_on(rel) && rel.inputs.iter().all(|input| level(|| reads_all(input))))
-}
-
-/// Whether nothing above it stops before its end, as the planner has told the scans whose rows it passes on.
-fn is_drained(rel: &PhysicalPlan) -> bool {
-    match &rel.node {
-        PhysicalNode::Scan(scan) => scan.access.is_unordered,
-        _ => passes_rows_on(rel) && rel.inputs.iter().any(|input| level(|| is_drained(input))),
-    }
-}
-
-fn passes_rows_on(rel: &PhysicalPlan) -> bool {
-    matches!(rel.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } | PhysicalNode::Join { .. })
+        && operators.iter().all(has_wire_form)
 }
 
 /// A leaf as its leaseholders would read it, and its keys.

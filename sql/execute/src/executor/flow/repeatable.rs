@@ -1,5 +1,5 @@
-//! What makes flows do the same in every run of a simulated cluster. The library draws the identity of a query by itself, and DataFusion's
-//! shuffle wakes its consumers in the order of a hash table whose seed nobody can set.
+//! Makes flows do the same in every run of a simulated cluster. DataFusion's shuffle wakes its consumers in the order of
+//! a hash table whose seed nobody can set.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -14,24 +14,12 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream_partitioned,
 };
-use datafusion_distributed::{NetworkBoundaryExt, Stage};
+use datafusion_distributed::NetworkBoundaryExt;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, TryFutureExt, TryStreamExt, stream};
 
-use super::operators::{ExprVisitor, Plan};
-
-/// The same plan of all stages, as that of a query without identity: a flow knows only one.
-pub(super) fn without_identity(plan: Plan) -> Result<Plan> {
-    let plan = plan.transform_up(|operator| match operator.as_network_boundary().map(|it| (it, it.input_stage())) {
-        Some((boundary, Stage::Local(stage))) => {
-            let mut stage = stage.clone();
-            stage.query_id = Default::default();
-            Ok(Transformed::yes(boundary.with_input_stage(Stage::Local(stage))? as Plan))
-        }
-        _ => Ok(Transformed::no(operator)),
-    });
-    Ok(plan?.data)
-}
+use super::operators::ExprVisitor;
+use crate::engine::Plan;
 
 /// The same plan, with shuffles in its uppermost stage that start no task.
 pub(super) fn with_inline_shuffles(plan: Plan) -> Result<Plan> {

@@ -1,109 +1,96 @@
-//! From a logical plan to stages. We say where rows must meet; the library makes network exchanges of those places, and sizes the stages.
+//! The exchanges of a distributed plan. Each that crosses the network ends a stage.
+//!
+//! A stage has a task on every node of the flow, or a single one at the gateway. `from` and `to` count the tasks below
+//! and above an exchange.
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use datafusion::catalog::Session;
 use datafusion::common::internal_err;
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::error::Result;
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::context::QueryPlanner;
-use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_expr::Partitioning;
-use datafusion::physical_plan::Distribution;
+use datafusion::physical_expr::{Partitioning, PhysicalExprRef};
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
-use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use datafusion::physical_plan::repartition::RepartitionExec;
-use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
 use datafusion_distributed::{
-    DesiredTaskCountEvent, DesiredTaskCountEventResponse, DistributedExt, RouteTasksEvent, RouteTasksEventResponse,
-    SessionStateBuilderExt,
+    BroadcastExec, DistributedExec, DistributedExt, NetworkBoundary, NetworkBroadcastExec, NetworkCoalesceExec,
+    NetworkShuffleExec, RouteTasksEvent, RouteTasksEventResponse, Stage,
 };
 
 use super::channel::url_of;
-use super::operators::{ContainedExec, Plan, ScanExec};
-use super::repeatable::{with_inline_shuffles, without_identity};
+use super::operators::ContainedExec;
+use super::repeatable::with_inline_shuffles;
 use super::shared::Flow;
-use crate::engine;
+use super::spec::FlowSpec;
+use crate::engine::{self, Plan};
+
+/// Builds the exchanges of one plan, and numbers its stages.
+pub(in crate::executor) struct Stages {
+    /// The nodes can exchange rows among themselves.
+    pub may_shuffle: bool,
+    partitions: usize,
+    count: usize,
+}
+
+impl Stages {
+    pub fn new(spec: &FlowSpec) -> Self {
+        Stages { may_shuffle: !spec.is_single_stage, partitions: spec.partitions, count: 0 }
+    }
+
+    /// Sends all rows to one partition at the gateway.
+    pub fn gather(&mut self, mut input: Plan, from: usize) -> Result<Plan> {
+        if from > 1 {
+            input = self.add(&NetworkCoalesceExec::try_new(input.clone(), from, 1)?, input)?;
+        }
+        Ok(Arc::new(CoalescePartitionsExec::new(input)))
+    }
+
+    /// Sends rows with equal keys to the same partition of the same task.
+    pub fn shuffle(&mut self, input: Plan, keys: Vec<PhysicalExprRef>, from: usize, to: usize) -> Result<Plan> {
+        let for_one =
+            Arc::new(RepartitionExec::try_new(input.clone(), Partitioning::Hash(keys.clone(), self.partitions))?);
+        if from == 1 && to == 1 {
+            return Ok(for_one);
+        }
+        let for_all = RepartitionExec::try_new(input, Partitioning::Hash(keys, self.partitions * to))?;
+        self.add(&NetworkShuffleExec::try_new(for_one, from)?, Arc::new(for_all))
+    }
+
+    /// Sends all rows to one partition of every task.
+    pub fn broadcast(&mut self, input: Plan, from: usize, to: usize) -> Result<Plan> {
+        if to == 1 {
+            return self.gather(input, from);
+        }
+        let input = Arc::new(ContainedExec(input));
+        let receiver = NetworkBroadcastExec::try_new(Arc::new(BroadcastExec::new(input.clone(), 1)), from)?;
+        let copies = self.add(&receiver, Arc::new(BroadcastExec::new(input, to)))?;
+        Ok(Arc::new(CoalescePartitionsExec::new(copies)))
+    }
+
+    /// Makes `sender` the stage that `receiver` reads. The sender has a set of partitions for each receiving task.
+    fn add(&mut self, receiver: &dyn NetworkBoundary, sender: Plan) -> Result<Plan> {
+        let Stage::Local(mut stage) = receiver.input_stage().clone() else {
+            return internal_err!("a new stage has already been sent");
+        };
+        self.count += 1;
+        stage.num = self.count;
+        stage.plan = sender;
+        Ok(receiver.with_input_stage(Stage::Local(stage))?)
+    }
+}
 
 /// Starts a plan from the flow of its gateway. REQUIRES: the other flows are set up, and this runs on the flow's threads.
-pub(super) async fn start(flow: &Arc<Flow>, plan: &LogicalPlan) -> Result<SendableRecordBatchStream> {
-    let urls = Vec::from_iter(flow.spec.nodes.iter().copied().map(url_of));
-    let (count, partitions) = (urls.len(), flow.spec.partitions);
-    // Any other leaf is the gateway's, and the library gives its stage one task.
-    let task_count = move |event: DesiredTaskCountEvent<'_>| {
-        event.plan.is::<ScanExec>().then(|| Ok(DesiredTaskCountEventResponse::desired(count)))
-    };
-    let route = move |event: RouteTasksEvent<'_>| match event.task_count {
-        tasks if tasks == 1 || tasks == count => Some(Ok(RouteTasksEventResponse::new(urls[..tasks].to_vec()))),
-        tasks => Some(internal_err!("a stage has {tasks} tasks for {count} nodes")),
-    };
-    // With one partition DataFusion would plan all groups to meet in one place.
-    let config = engine::config().with_target_partitions(partitions.max(2)).with_repartition_joins(false);
-    let config = config.with_repartition_aggregations(!flow.spec.is_single_stage);
-    let session = (flow.session(config).with_query_planner(Arc::new(Exchanges { partitions })))
-        .with_distributed_planner()
-        .with_distributed_desired_task_count_handler(task_count)
-        .with_distributed_route_tasks_handler(route)
-        .with_distributed_max_tasks_per_stage(count)?
-        .with_distributed_metrics_collection(false)?
-        .build();
-    let mut plan = session.query_planner().create_physical_plan(plan, &session).await?;
+pub(super) fn start(flow: &Arc<Flow>, mut plan: Plan) -> Result<SendableRecordBatchStream> {
     if flow.pool.is_deterministic() {
-        plan = with_inline_shuffles(without_identity(plan)?)?;
+        plan = with_inline_shuffles(plan)?;
     }
-    plan.execute(0, session.task_ctx())
-}
-
-/// Plans for one node with so many partitions, with an exchange wherever there would have to be one on many. DataFusion's own rule leaves
-/// out those of a single partition; and without its optimizer there are no dynamic filters between stages.
-#[derive(Debug)]
-struct Exchanges {
-    partitions: usize,
-}
-
-#[async_trait]
-impl QueryPlanner for Exchanges {
-    async fn create_physical_plan(&self, plan: &LogicalPlan, session: &dyn Session) -> Result<Plan> {
-        let plan = DefaultPhysicalPlanner::default().create_physical_plan(plan, session).await?;
-        Ok(gather(plan.transform_up(|operator| self.add_below(operator))?.data))
+    if flow.spec.node_count() > 1 {
+        plan = Arc::new(DistributedExec::new(plan));
     }
-}
 
-impl Exchanges {
-    fn add_below(&self, operator: Plan) -> Result<Transformed<Plan>> {
-        if let Some(join) = operator.downcast_ref::<HashJoinExec>() {
-            // The logical plan has both sides shuffled, or else the one that is built is broadcast.
-            let join = match join.left().is::<RepartitionExec>() {
-                true => join.builder().with_partition_mode(PartitionMode::Partitioned).recompute_properties(),
-                false => {
-                    let built = gather(Arc::new(ContainedExec(join.left().clone())));
-                    join.builder().with_new_children(vec![built, join.right().clone()])?
-                }
-            };
-            return join.build_exec().map(Transformed::yes);
-        }
-        let top = operator.downcast_ref::<SortExec>().and_then(|sort| Some((sort.expr().clone(), sort.fetch()?)));
-        let mut needs = operator.input_distribution_requirements().into_per_child().into_iter();
-        operator.map_children(|input| {
-            Ok(match (needs.next(), top.clone()) {
-                (_, Some((order, rows))) => {
-                    let each = SortExec::new(order, input).with_preserve_partitioning(true).with_fetch(Some(rows));
-                    Transformed::yes(gather(Arc::new(each)))
-                }
-                (Some(Distribution::SinglePartition), _) => Transformed::yes(gather(input)),
-                (Some(Distribution::KeyPartitioned(keys)), _) => Transformed::yes(Arc::new(RepartitionExec::try_new(
-                    input,
-                    Partitioning::Hash(keys, self.partitions),
-                )?)),
-                _ => Transformed::no(input),
-            })
-        })
-    }
-}
-
-fn gather(input: Plan) -> Plan {
-    Arc::new(CoalescePartitionsExec::new(input))
+    let urls = Vec::from_iter(flow.spec.nodes.iter().copied().map(url_of));
+    let route = move |event: RouteTasksEvent<'_>| match event.task_count {
+        tasks if tasks == 1 || tasks == urls.len() => Some(Ok(RouteTasksEventResponse::new(urls[..tasks].to_vec()))),
+        tasks => Some(internal_err!("a stage has {tasks} tasks for {} nodes", urls.len())),
+    };
+    plan.execute(0, flow.context(engine::config().with_distributed_route_tasks_handler(route)))
 }

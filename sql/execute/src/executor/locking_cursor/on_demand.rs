@@ -95,7 +95,6 @@ fn lift_limit(lock: &mut PhysicalPlan) {
         _ => return,
     }
     std::mem::swap(&mut lock.node, &mut limit.node);
-    limit.is_vectorized = false;
 
     let mut below = &mut limit.inputs[0];
     while matches!(below.node, PhysicalNode::Map { .. }) {

@@ -13,11 +13,11 @@ use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, SetKind, Traits};
 use sql_error::SqlError;
+use sql_plan::modes::LARGE_ROWS;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 use sql_types::{Datum, row_bytes};
 
 use crate::executor::cursor::{Batches, Cursor, Opened, Operator};
-use crate::executor::mode::LARGE_ROWS;
 use crate::executor::{Execution, Result, is_row_error, vectorized};
 
 /// Wide rows fill the buffer sooner.
@@ -25,7 +25,7 @@ const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Whether a row operator has a vectorized form, and may read its inputs ahead.
 pub(super) fn applies(rel: &PhysicalPlan, run: &Execution<'_>) -> bool {
-    if !rel.is_vectorized || !run.vectorizes || run.physical.streamed.contains(&rel.id) {
+    if !rel.modes.form.is_operator() || !run.vectorizes || run.modes.is_streamed(rel) {
         return false;
     }
     let may_read_ahead = match &rel.node {
@@ -38,7 +38,6 @@ pub(super) fn applies(rel: &PhysicalPlan, run: &Execution<'_>) -> bool {
     };
     may_read_ahead
         && !(run.plan.traits.has(Traits::SYSTEM) && sorts_or_joins_catalog(rel))
-        && vectorized::takes(rel, run.plan)
         && Shortcut::OperatorOverflow.is_enabled()
 }
 
@@ -75,7 +74,7 @@ pub(super) async fn open<'p>(rel: &'p PhysicalPlan, run: &mut Execution<'p>) -> 
 }
 
 fn is_lookup_join(rel: &PhysicalPlan) -> bool {
-    matches!(rel.node, PhysicalNode::Join { .. }) && !rel.is_vectorized && rel.lookahead_rows > 0
+    matches!(rel.node, PhysicalNode::Join { .. }) && !rel.modes.form.is_operator() && rel.lookahead_rows > 0
 }
 
 /// The operator whose rows tell the size of an input. None for an index lookup, which adapts by itself.

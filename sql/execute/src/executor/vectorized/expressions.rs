@@ -1,9 +1,12 @@
 //! Expressions for DataFusion's operators. Each is a column or one [`Function`].
 
-use arrow::datatypes::DataType;
-use datafusion::common::DFSchema;
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::error::Result;
-use datafusion::logical_expr::{self as logical, ExprSchemable, LogicalPlanBuilder, ScalarUDF, ident};
+use datafusion::logical_expr::ScalarUDF;
+use datafusion::physical_expr::expressions::col;
+use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr};
 use sql_bind::tree::{ColumnId, Expr};
 use sql_plan::arrow_type::{data_type, has_exact_equality, has_exact_order};
 use sql_types::{PgType, Type};
@@ -12,22 +15,6 @@ use crate::engine::to_datafusion;
 use crate::executor::Execution;
 use crate::executor::flow::Placement;
 use crate::executor::function::{Function, column_name};
-
-pub(super) fn column(id: ColumnId) -> logical::Expr {
-    ident(column_name(id))
-}
-
-/// A plan with more columns.
-pub(super) fn with_columns(
-    input: LogicalPlanBuilder,
-    added: Vec<(ColumnId, logical::Expr)>,
-) -> Result<LogicalPlanBuilder> {
-    if added.is_empty() {
-        return Ok(input);
-    }
-    let kept = input.schema().columns().into_iter().map(logical::Expr::Column);
-    input.project(kept.chain(added.into_iter().map(|(id, expr)| expr.alias(column_name(id)))))
-}
 
 pub(super) struct Expressions<'a, 'p> {
     run: &'a Execution<'p>,
@@ -48,7 +35,7 @@ impl<'a, 'p> Expressions<'a, 'p> {
         self.run.plan.columns.len() + self.temporaries.len() - 1
     }
 
-    pub fn new_name(&mut self) -> String {
+    fn new_name(&mut self) -> String {
         self.names += 1;
         format!("n{}", self.names)
     }
@@ -62,34 +49,41 @@ impl<'a, 'p> Expressions<'a, 'p> {
         Expr::column(id, self.type_of(id).clone())
     }
 
-    pub fn lower(&mut self, expr: &Expr) -> Result<logical::Expr> {
-        expr.as_column().map_or_else(|| self.function(expr, false), |id| Ok(column(id)))
+    /// An expression over batches of this schema.
+    pub fn build(&mut self, expr: &Expr, schema: &Schema) -> Result<PhysicalExprRef> {
+        expr.as_column().map_or_else(|| self.function(expr, false, schema), |id| col(&column_name(id), schema))
     }
 
     /// With `gives_keys` the results are binary keys, which Arrow compares as PostgreSQL compares the values.
-    pub fn function(&mut self, expr: &Expr, gives_keys: bool) -> Result<logical::Expr> {
+    pub fn function(&mut self, expr: &Expr, gives_keys: bool, schema: &Schema) -> Result<PhysicalExprRef> {
         let ids = expr.columns();
         let typed = ids.iter().map(|id| (*id, self.type_of(*id).base)).collect();
         let mut function = Function::new(self.new_name(), expr.clone(), typed, gives_keys, self.run.running.clone());
         if let Some(placement) = &mut self.placement {
             function = placement.spec.add_function(function).map_err(to_datafusion)?;
         }
-        Ok(ScalarUDF::new_from_impl(function).call(ids.into_iter().map(column).collect()))
+
+        let function = Arc::new(ScalarUDF::new_from_impl(function));
+        let args = ids.into_iter().map(|id| col(&column_name(id), schema)).collect::<Result<_>>()?;
+        let result = Arc::new(Field::new(function.name(), function.return_type(&[])?, true));
+        let options = self.run.running.resources.engine.config.options().clone();
+        Ok(Arc::new(ScalarFunctionExpr::new(function.name(), function.clone(), args, result, options)))
     }
 }
 
-/// The Arrow type of a lowered expression, if Arrow orders its values as PostgreSQL does.
-pub(super) fn ordered_type(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
+/// The Arrow type of an expression, if Arrow orders its values as PostgreSQL does.
+pub(super) fn ordered_type(expr: &Expr, schema: &Schema) -> Option<DataType> {
     match expr.as_column() {
         // Only a numeric column may be a decimal.
         Some(id) if expr.ty.base == PgType::Numeric => {
-            column(id).get_type(schema).ok().filter(|ty| *ty != DataType::Binary)
+            Some(schema.field_with_name(&column_name(id)).ok()?.data_type().clone())
+                .filter(|ty| *ty != DataType::Binary)
         }
         _ => Some(expr.ty.base.into()).filter(has_exact_order).map(|ty| data_type(&ty)),
     }
 }
 
-/// Whether equal values of a lowered expression are identical in Arrow.
-pub(super) fn is_groupable(expr: &Expr, schema: &DFSchema) -> bool {
+/// Whether equal values of an expression are identical in Arrow.
+pub(super) fn is_groupable(expr: &Expr, schema: &Schema) -> bool {
     ordered_type(expr, schema).is_some() || (expr.ty.base == PgType::Bpchar && has_exact_equality(&expr.ty))
 }

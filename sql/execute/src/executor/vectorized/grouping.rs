@@ -9,75 +9,29 @@
 //!     outer   count(a), count(b), sum(s in the first set) GROUP BY k
 //! ```
 
+use std::sync::Arc;
+
 use arrow::datatypes::DataType;
-use datafusion::common::internal_datafusion_err;
+use datafusion::common::{ScalarValue, internal_datafusion_err};
 use datafusion::error::Result;
-use datafusion::functions_aggregate::expr_fn::{count, max, min, sum};
-use datafusion::logical_expr::{self as logical, LogicalPlanBuilder, cast, grouping_set, ident, lit, when};
-use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Expr, Op};
+use datafusion::functions_aggregate::count::count_udaf;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
+use datafusion::functions_aggregate::sum::sum_udaf;
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::PhysicalExprRef;
+use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
+use datafusion::physical_expr::expressions::{Column, binary, case, cast, is_not_null, lit};
+use datafusion::physical_plan::aggregates::PhysicalGroupBy;
+use sql_bind::tree::{AggregateCall, ColumnId, Expr, Op};
+use sql_plan::modes::Reducer;
 use sql_types::{BinaryOperator, CastContext, Datum, PgType};
 
-use super::expressions::{Expressions, column, is_groupable, ordered_type, with_columns};
+use super::expressions::{Expressions, is_groupable, ordered_type};
+use super::fragment::Fragment;
+use super::site::Site;
 use crate::executor::fold::Fold;
 use crate::executor::function::column_name;
 use crate::executor::sum::exact_sum;
-
-/// DataFusion numbers grouping sets with a bit for each column.
-const GROUPING_COLUMNS_MAX: usize = 32;
-
-/// An aggregate function of DataFusion's plan.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reducer {
-    Count,
-    IntegerSum,
-    ExactSum,
-    Min,
-    Max,
-    Fold(Fold),
-}
-
-impl Reducer {
-    /// The reducer that computes a call, or the sum for its average.
-    fn of(call: &AggregateCall) -> Option<Self> {
-        use PgType::{Float4, Float8, Int2, Int4, Int8, Interval, Numeric};
-        Some(match (call.function.name, call.args.first().map(|arg| arg.ty.base)) {
-            _ if !call.order.is_empty() => return None,
-            ("count", _) => Reducer::Count,
-            ("sum", Some(Int2 | Int4)) => Reducer::IntegerSum,
-            ("sum" | "avg", Some(Int2 | Int4 | Int8 | Numeric)) => Reducer::ExactSum,
-            // PostgreSQL adds distinct values in sorted order, which affects rounding.
-            ("sum" | "avg", Some(Float4 | Float8 | Interval)) if !call.is_distinct => Reducer::Fold(Fold::Sum),
-            ("min" | "bool_and" | "every", _) => Reducer::Min,
-            ("max" | "bool_or", _) => Reducer::Max,
-            _ => return None,
-        })
-    }
-
-    fn call(self, values: logical::Expr) -> logical::Expr {
-        match self {
-            Reducer::Count => count(values),
-            Reducer::IntegerSum => sum(values),
-            Reducer::ExactSum => exact_sum(values),
-            Reducer::Min => min(values),
-            Reducer::Max => max(values),
-            Reducer::Fold(fold) => fold.call(values),
-        }
-    }
-}
-
-/// Whether [`Grouping`] can compute an aggregate.
-pub(super) fn supports(Aggregate { keys, sets, calls }: &Aggregate) -> bool {
-    let distinct = calls.iter().filter(|(_, call)| call.is_distinct).count();
-    sets.is_none()
-        && calls.iter().all(|(_, call)| Reducer::of(call).is_some())
-        && (distinct <= 1 || keys.len() + distinct <= GROUPING_COLUMNS_MAX)
-        && (distinct == 0 || !calls.iter().any(|(_, call)| depends_on_order(call)))
-}
-
-/// Whether adding partial results could round differently from adding the rows in order.
-pub(super) fn depends_on_order(call: &AggregateCall) -> bool {
-    Reducer::of(call) == Some(Reducer::Fold(Fold::Sum))
-}
 
 /// The argument of a call, which is NULL for the rows that its FILTER rejects.
 pub(super) fn argument(call: &AggregateCall) -> Expr {
@@ -93,14 +47,35 @@ struct Reduction {
     input: ColumnId,
     /// With DISTINCT, the column that tells the input's values apart.
     distinct_key: Option<ColumnId>,
+    /// DataFusion's `min` and `max` compare the values correctly.
+    is_ordered: bool,
+}
+
+impl Reduction {
+    /// The call of a reducer that gives its output column.
+    fn call(&self, reducer: Reducer, values: PhysicalExprRef, input: &Fragment) -> Result<Arc<AggregateFunctionExpr>> {
+        let function = match reducer {
+            Reducer::Count => count_udaf(),
+            Reducer::IntegerSum => sum_udaf(),
+            Reducer::Min if self.is_ordered => min_udaf(),
+            Reducer::Max if self.is_ordered => max_udaf(),
+            Reducer::Min => Arc::new(Fold::Min.function()),
+            Reducer::Max => Arc::new(Fold::Max.function()),
+            Reducer::ExactSum => Arc::new(exact_sum()),
+            Reducer::OrderedSum => Arc::new(Fold::Sum.function()),
+            Reducer::First => Arc::new(Fold::First.function()),
+        };
+        let call = AggregateExprBuilder::new(function, vec![values]).schema(input.schema());
+        call.alias(column_name(self.output)).build().map(Arc::new)
+    }
 }
 
 /// Builds the plan of one aggregate.
 pub(super) struct Grouping<'e, 'a, 'p> {
     expressions: &'e mut Expressions<'a, 'p>,
-    input: LogicalPlanBuilder,
+    input: Fragment,
     /// Columns to add to the input.
-    computed: Vec<(ColumnId, logical::Expr)>,
+    computed: Vec<(ColumnId, PhysicalExprRef)>,
     /// The arguments so far and their columns.
     arguments: Vec<(Expr, ColumnId)>,
     keys: Vec<ColumnId>,
@@ -111,7 +86,7 @@ pub(super) struct Grouping<'e, 'a, 'p> {
 }
 
 impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
-    pub fn new(expressions: &'e mut Expressions<'a, 'p>, input: LogicalPlanBuilder, ids: &[ColumnId]) -> Result<Self> {
+    pub fn new(expressions: &'e mut Expressions<'a, 'p>, input: Fragment, ids: &[ColumnId]) -> Result<Self> {
         let (computed, arguments, keys, distinct_keys, reductions, results) = Default::default();
         let mut grouping =
             Grouping { expressions, input, computed, arguments, keys, distinct_keys, reductions, results };
@@ -120,13 +95,13 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
             if ids[..index].contains(&id) {
                 continue;
             }
-            if is_groupable(&value, grouping.input.schema()) {
+            if is_groupable(&value, &grouping.input.schema()) {
                 grouping.keys.push(id);
             } else {
                 // A group shows the first of its equal values, such as 1.0 and 1.00.
                 let key = grouping.add_key(&value)?;
                 grouping.keys.push(key);
-                let first = grouping.reduce(Reducer::Fold(Fold::First), &value, false, value.ty.base)?;
+                let first = grouping.reduce(Reducer::First, &value, false, value.ty.base)?;
                 grouping.results.push((id, first));
             }
         }
@@ -137,15 +112,13 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
     pub fn add_call(&mut self, id: ColumnId, call: &AggregateCall, value: &Expr) -> Result<()> {
         let reducer = Reducer::of(call).ok_or_else(|| internal_datafusion_err!("unsupported aggregate"))?;
         let is_distinct = call.is_distinct && !matches!(reducer, Reducer::Min | Reducer::Max);
-        let is_native = ordered_type(value, self.input.schema()).is_some_and(|ty| ty != DataType::Boolean);
-        let reducer = match reducer {
-            Reducer::Min if !is_native => Reducer::Fold(Fold::Min),
-            Reducer::Max if !is_native => Reducer::Fold(Fold::Max),
-            other => other,
-        };
 
         let ty = call.function.result.base;
         let mut result = self.reduce(reducer, value, is_distinct, ty)?;
+        if reducer == Reducer::Count && self.keys.is_empty() {
+            // Beside DISTINCT, a count is a sum of partial counts, and there may be none.
+            result = Expr::new(Op::Coalesce, vec![result, Expr::constant(Datum::Int8(0), ty)], ty);
+        }
         if call.function.name == "avg" {
             if ty == PgType::Float8 {
                 // Unlike a sum, an average starts from positive zero.
@@ -169,7 +142,7 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
             Some((_, key)) => Some(*key),
             None => Some(self.add_key(value).inspect(|key| self.distinct_keys.push((input, *key)))?),
         };
-        let key_suffices = reducer == Reducer::Count || is_groupable(value, self.input.schema());
+        let key_suffices = reducer == Reducer::Count || is_groupable(value, &self.input.schema());
         let input = distinct_key.filter(|_| key_suffices).unwrap_or(input);
 
         let is_same =
@@ -178,7 +151,8 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
             return Ok(Expr::column(known.output, ty));
         }
         let output = self.expressions.new_column(ty);
-        self.reductions.push(Reduction { output, reducer, input, distinct_key });
+        let is_ordered = ordered_type(value, &self.input.schema()).is_some_and(|ty| ty != DataType::Boolean);
+        self.reductions.push(Reduction { output, reducer, input, distinct_key, is_ordered });
         Ok(Expr::column(output, ty))
     }
 
@@ -188,16 +162,16 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
             return Ok(id);
         }
         let id = self.expressions.new_column(value.ty.clone());
-        self.computed.push((id, self.expressions.lower(value)?));
+        self.computed.push((id, self.expressions.build(value, &self.input.schema())?));
         self.arguments.push((value.clone(), id));
         Ok(id)
     }
 
     /// A new column that is identical where `value` is equal.
     fn add_key(&mut self, value: &Expr) -> Result<ColumnId> {
-        let key = match is_groupable(value, self.input.schema()) {
-            true => self.expressions.lower(value)?,
-            false => self.expressions.function(value, true)?,
+        let key = match is_groupable(value, &self.input.schema()) {
+            true => self.expressions.build(value, &self.input.schema())?,
+            false => self.expressions.function(value, true, &self.input.schema())?,
         };
         let id = self.expressions.new_column(value.ty.clone());
         self.computed.push((id, key));
@@ -205,54 +179,77 @@ impl<'e, 'a, 'p> Grouping<'e, 'a, 'p> {
     }
 
     /// A plan that has the grouping columns and the results, among others.
-    pub fn finish(mut self) -> Result<LogicalPlanBuilder> {
-        let input = with_columns(self.input.clone(), std::mem::take(&mut self.computed))?;
-        let grouped = match self.distinct_keys.is_empty() {
-            true => {
-                let call = |one: &Reduction| one.reducer.call(column(one.input)).alias(column_name(one.output));
-                input.aggregate(self.keys.iter().copied().map(column), self.reductions.iter().map(call))?
-            }
-            false => self.in_two_levels(input)?,
+    pub fn finish(mut self, site: &mut Site) -> Result<Fragment> {
+        let input = self.input.clone().extend(std::mem::take(&mut self.computed))?;
+        let grouped = if self.distinct_keys.is_empty() {
+            let calls = self.reductions.iter().map(|one| one.call(one.reducer, input.column(one.input)?, &input));
+            site.aggregate(&input, group_by(&input, &self.keys)?, &calls.collect::<Result<Vec<_>>>()?)?
+        } else {
+            let distinct = self.inner_level(&input, site)?;
+            self.outer_level(&distinct, site)?
         };
 
         let mut results = Vec::new();
         for (id, result) in &self.results {
-            results.push((*id, self.expressions.lower(result)?));
+            results.push((*id, self.expressions.build(result, &grouped.schema())?));
         }
-        with_columns(grouped, results)
+        grouped.extend(results)
     }
 
-    fn in_two_levels(&mut self, input: LogicalPlanBuilder) -> Result<LogicalPlanBuilder> {
-        let keys = || self.keys.iter().copied().map(column);
-        let mut sets =
-            Vec::from_iter(self.distinct_keys.iter().map(|(_, key)| Vec::from_iter(keys().chain([column(*key)]))));
-        // The ID of a set has a bit for each column that it lacks.
-        let first_set = (1_i64 << (sets.len() - 1)) - 1;
-        let is_first_set = cast(ident(logical::Aggregate::INTERNAL_GROUPING_ID), DataType::Int64).eq(lit(first_set));
+    /// Groups by the keys and by each DISTINCT argument in turn.
+    fn inner_level(&self, input: &Fragment, site: &mut Site) -> Result<Fragment> {
+        let mut calls = Vec::new();
+        for one in self.reductions.iter().filter(|one| one.distinct_key != Some(one.input)) {
+            let reducer = if one.distinct_key.is_some() { Reducer::First } else { one.reducer };
+            calls.push(one.call(reducer, input.column(one.input)?, input)?);
+        }
 
-        let (mut inner, mut outer, mut outputs) = (Vec::new(), Vec::new(), Vec::from_iter(keys()));
-        for &Reduction { output, reducer, input, distinct_key } in &self.reductions {
-            let name = column_name(output);
-            let merges_counts = reducer == Reducer::Count && distinct_key.is_none();
-            let values = match distinct_key {
-                Some(key) if key == input => column(key),
-                Some(key) => {
-                    inner.push(Fold::First.call(column(input)).alias(&name));
-                    when(column(key).is_not_null(), column(output)).end()?
-                }
-                None => {
-                    inner.push(reducer.call(column(input)).alias(&name));
-                    if sets.len() == 1 { column(output) } else { when(is_first_set.clone(), column(output)).end()? }
-                }
+        let ids = Vec::from_iter(self.keys.iter().copied().chain(self.distinct_keys.iter().map(|(_, key)| *key)));
+        if self.distinct_keys.len() == 1 {
+            return site.aggregate(input, group_by(input, &ids)?, &calls);
+        }
+
+        let columns = input.named(&ids)?;
+        let mut nulls = Vec::new();
+        for (column, name) in &columns {
+            nulls.push((lit(ScalarValue::try_new_null(&column.data_type(&input.schema())?)?), name.clone()));
+        }
+        let distinct = self.keys.len()..ids.len();
+        let omitted = |own| (0..ids.len()).map(|at| at != own && distinct.contains(&at)).collect();
+        site.aggregate(
+            input,
+            PhysicalGroupBy::new(columns, nulls, distinct.clone().map(omitted).collect(), true),
+            &calls,
+        )
+    }
+
+    /// Reduces the distinct values, and merges the partial results of the other calls.
+    fn outer_level(&self, input: &Fragment, site: &mut Site) -> Result<Fragment> {
+        let mut calls = Vec::new();
+        for one in &self.reductions {
+            let only_if = |test| case(None, vec![(test, input.column(one.output)?)], None);
+            let values = match one.distinct_key {
+                Some(key) if key == one.input => input.column(key)?,
+                Some(key) => only_if(is_not_null(input.column(key)?)?)?,
+                None if self.distinct_keys.len() == 1 => input.column(one.output)?,
+                None => only_if(self.is_first_set(input)?)?,
             };
-            outer.push(if merges_counts { Reducer::IntegerSum } else { reducer }.call(values).alias(&name));
-            outputs.push(match merges_counts {
-                true => when(column(output).is_null(), lit(0_i64)).otherwise(column(output))?.alias(&name),
-                false => column(output),
-            });
+            let merges_counts = one.reducer == Reducer::Count && one.distinct_key.is_none();
+            calls.push(one.call(if merges_counts { Reducer::IntegerSum } else { one.reducer }, values, input)?);
         }
-
-        let inner_keys = if sets.len() == 1 { sets.remove(0) } else { vec![grouping_set(sets)] };
-        input.aggregate(inner_keys, inner)?.aggregate(keys(), outer)?.project(outputs)
+        site.aggregate(input, group_by(input, &self.keys)?, &calls)
     }
+
+    /// Tests the ID of a row's grouping set. It follows the grouping columns, and has a bit for each that the set omits.
+    fn is_first_set(&self, grouped: &Fragment) -> Result<PhysicalExprRef> {
+        let schema = grouped.schema();
+        let position = self.keys.len() + self.distinct_keys.len();
+        let id = cast(Arc::new(Column::new(schema.field(position).name(), position)), &schema, DataType::Int64)?;
+        binary(id, Operator::Eq, lit((1_i64 << (self.distinct_keys.len() - 1)) - 1), &schema)
+    }
+}
+
+fn group_by(input: &Fragment, keys: &[ColumnId]) -> Result<PhysicalGroupBy> {
+    let sets = if keys.is_empty() { Vec::new() } else { vec![vec![false; keys.len()]] };
+    Ok(PhysicalGroupBy::new(input.named(keys)?, Vec::new(), sets, false))
 }

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::catalog::streaming::StreamingTable;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::PartitionStream;
+use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use sql_bind::tree::{Aggregate, ColumnId, Columns};
@@ -71,12 +70,12 @@ impl<'p> Leaves<'p> {
         builder: BatchBuilder,
         row: Vec<Datum>,
         partitions: usize,
-    ) -> datafusion::error::Result<StreamingTable> {
+    ) -> datafusion::error::Result<StreamingTableExec> {
         let schema = builder.schema();
         let stream =
             Arc::new(LeafStream { place: self.all.len(), schema: schema.clone(), requests: self.requests.clone() });
         self.all.push(Leaf { source, builder, row });
-        StreamingTable::try_new(schema, vec![stream; partitions])
+        StreamingTableExec::try_new(schema, vec![stream; partitions], None, [], false, None)
     }
 
     async fn next_batch(&mut self, place: usize, run: &mut Execution<'p>) -> Result<RecordBatch> {

@@ -13,7 +13,7 @@ use sql_error::SqlError;
 use sql_plan::physical::{PhysicalPlan, Scan};
 use txn::{ScanRequest, Span};
 
-use super::lower::Lowering;
+use super::builder::Builder;
 use crate::columns::{BatchBuilder, copy_batch, load_datum};
 use crate::counting::count_scan;
 use crate::executor::column_scan::{Assignment, ColumnScan};
@@ -37,7 +37,7 @@ pub(in crate::executor) async fn open<'p>(
     run: &mut Execution<'p>,
 ) -> Result<Option<Opened<'p>>> {
     run.scale_up().await;
-    let placement = run.physical.placement(rel).cloned();
+    let placement = run.modes.placement(rel).cloned();
     let placement = placement.ok_or_else(|| SqlError::internal("a distributed operator has no placement"))?;
 
     let mut exchange = Exchange { rel, batches: None, batch: None, at: 0, rounds: None, local: None };
@@ -96,8 +96,8 @@ async fn attempt<'p>(
     mut placement: Placement<'p>,
     run: &mut Execution<'p>,
 ) -> Result<Result<Outcome, Failure>> {
-    let (plan, mut leaves) = match Lowering::new(run).over_nodes(rel, &mut placement) {
-        Ok(lowered) => lowered,
+    let (plan, mut leaves) = match Builder::for_flows(rel, &mut placement, run) {
+        Ok(built) => built,
         Err(error) => return Ok(Err(Failure::new(error))),
     };
 

@@ -1,7 +1,6 @@
 //! A DataFusion plan that runs at the gateway.
 
 use arrow::array::RecordBatch;
-use datafusion::logical_expr::LogicalPlanBuilder;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use sql_context::apart::Items;
@@ -9,8 +8,9 @@ use sql_context::memory::Account;
 use sql_plan::physical::PhysicalPlan;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::builder::Builder;
+use super::fragment::Fragment;
 use super::leaves::{Leaves, pass};
-use super::lower::Lowering;
 use crate::columns::BatchBuilder;
 use crate::engine::{Threads, from_datafusion};
 use crate::executor::cursor::Batches;
@@ -24,31 +24,29 @@ pub(super) struct RunningPlan<'p> {
 }
 
 impl<'p> RunningPlan<'p> {
-    pub async fn start(
+    pub fn start(
         rel: &'p PhysicalPlan,
         run: &mut Execution<'p>,
-        lower: impl FnOnce(&mut Lowering<'_, 'p>) -> datafusion::error::Result<LogicalPlanBuilder>,
+        build: impl FnOnce(&mut Builder<'_, 'p>) -> datafusion::error::Result<Fragment>,
     ) -> Result<Self> {
-        let (logical, leaves, key_filters, workers) = {
-            let mut lowering = Lowering::new(run);
-            let logical = lower(&mut lowering).and_then(LogicalPlanBuilder::build).map_err(from_datafusion)?;
-            (logical, lowering.leaves, lowering.key_filters, lowering.workers)
-        };
+        let threads = Threads { apart: run.running.apart(), levels: run.running.levels };
+        let mut builder = Builder::at_gateway(rel, threads.clone(), run);
+        let mut plan = build(&mut builder).map_err(from_datafusion)?.plan;
+        let Builder { leaves, workers, .. } = builder;
 
-        let resources = &run.running.resources;
-        let threads = (!workers.is_empty()).then(|| Threads { apart: run.running.apart(), levels: run.running.levels });
-        if let Some(statistics) = run.statistics.as_mut().filter(|_| threads.is_some()) {
-            statistics.entry(rel.id).or_default().workers = workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
+        // With workers, no operator runs on the query's thread.
+        if !workers.is_empty() {
+            plan = threads.gather(plan).map_err(from_datafusion)?;
+            if let Some(statistics) = &mut run.statistics {
+                statistics.entry(rel.id).or_default().workers =
+                    workers.iter().map(OwnedSemaphorePermit::num_permits).sum();
+            }
         }
 
-        let account = run
-            .account
-            .clone()
-            .filter(|_| threads.is_none())
-            .unwrap_or_else(|| Account::open(run.running.memory.pool()));
-        let batches = resources.engine.start(&logical, key_filters, account, threads, run.spill_space());
-        let batches = Box::pin(batches.await.map_err(from_datafusion)?.map_err(from_datafusion));
-        Ok(RunningPlan { batches, leaves, workers })
+        let account = run.account.clone().filter(|_| workers.is_empty());
+        let account = account.unwrap_or_else(|| Account::open(run.running.memory.pool()));
+        let batches = run.running.resources.engine.start(&plan, account, run.spill_space()).map_err(from_datafusion)?;
+        Ok(RunningPlan { batches: Box::pin(batches.map_err(from_datafusion)), leaves, workers })
     }
 
     /// The next batch, which may be empty.

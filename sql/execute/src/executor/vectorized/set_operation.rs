@@ -10,20 +10,20 @@ use arrow::datatypes::Int64Type;
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, SetKind};
 use sql_error::SqlError;
+use sql_plan::modes::Reducer;
 use sql_plan::physical::{PhysicalPlan, SetOperation};
 use sql_types::PgType;
 
-use super::expressions::column;
-use super::grouping::{Grouping, Reducer};
+use super::builder::Builder;
+use super::grouping::Grouping;
 use super::leaves::builder_for;
-use super::lower::Lowering;
 use super::plan::RunningPlan;
 use crate::columns::{BATCH_ROWS, BatchBuilder};
 use crate::executor::cursor::{Batches, Cursor};
 use crate::executor::function::column_name;
 use crate::executor::{Execution, Result};
 
-pub(super) async fn open<'p>(
+pub(super) fn open<'p>(
     rel: &'p PhysicalPlan,
     set: &'p SetOperation,
     run: &mut Execution<'p>,
@@ -32,25 +32,23 @@ pub(super) async fn open<'p>(
         return Ok(Box::new(Concatenation { rel, set, ids: &rel.columns, place: 0, input: None }));
     }
 
-    let count_sides = |lowering: &mut Lowering<'_, 'p>| {
-        let side = lowering.expressions.new_column(PgType::Int8);
+    let count_sides = |plan: &mut Builder<'_, 'p>| {
+        let side = plan.expressions.new_column(PgType::Int8);
         let ids = set.columns.iter().copied().chain([side]);
-        let builder = BatchBuilder::new(ids.map(|id| (column_name(id), lowering.expressions.type_of(id).base)));
-        let both = lowering.leaf(
-            Box::new(Concatenation { rel, set, ids: &set.columns, place: 0, input: None }),
-            builder,
-            1,
-        )?;
+        let builder = BatchBuilder::new(ids.map(|id| (column_name(id), plan.expressions.type_of(id).base)));
+        let both =
+            plan.leaf(Box::new(Concatenation { rel, set, ids: &set.columns, place: 0, input: None }), builder, 1)?;
 
-        let side = lowering.expressions.reference(side);
-        let mut grouping = Grouping::new(&mut lowering.expressions, both, &set.columns)?;
+        let side = plan.expressions.reference(side);
+        let mut grouping = Grouping::new(&mut plan.expressions, both, &set.columns)?;
         let mut outputs = Vec::new();
         for reducer in [Reducer::Count, Reducer::IntegerSum] {
             outputs.extend(grouping.reduce(reducer, &side, false, PgType::Int8)?.as_column());
         }
-        grouping.finish()?.project(outputs.iter().chain(&rel.columns).copied().map(column))
+        outputs.extend(&rel.columns);
+        grouping.finish(&mut plan.site)?.project(&outputs)
     };
-    let groups = RunningPlan::start(rel, run, count_sides).await?;
+    let groups = RunningPlan::start(rel, run, count_sides)?;
     Ok(Box::new(Repetition { set, groups, columns: Vec::new(), copies: Vec::new(), at: 0 }))
 }
 

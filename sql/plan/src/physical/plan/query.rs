@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use sql_bind::ColumnInfo;
 use sql_bind::tree::{Expr, Subquery, Traits};
 
+use super::modes::Conditions;
 use super::{PhysicalPlan, Subplans};
 
 /// A tree of operators with a projection above it.
@@ -23,6 +24,8 @@ pub struct QueryPlan {
     pub columns: Vec<ColumnInfo>,
     /// The traits of its own expressions. Those of a mutation's input are not included.
     pub traits: Traits,
+    /// The tests on parameters that decide the modes of its operators.
+    pub conditions: Conditions,
     /// The WITH items that all parts of the statement share. Each reads only earlier ones.
     pub ctes: Vec<SharedCte>,
 }
@@ -62,6 +65,8 @@ impl QueryPlan {
     /// A plan with the same columns and subqueries, for operators that were taken from this one.
     pub fn part(&self, root: PhysicalPlan, outputs: Vec<Expr>, traits: Traits) -> QueryPlan {
         let (subplans, columns) = (self.subplans.clone(), self.columns.clone());
-        QueryPlan { root, subplans, outputs, columns, traits, ..QueryPlan::default() }
+        let mut part = QueryPlan { root, subplans, outputs, columns, traits, ..QueryPlan::default() };
+        part.derive_modes();
+        part
     }
 }
