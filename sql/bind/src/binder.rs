@@ -35,6 +35,7 @@ pub mod oid_dependence;
 mod operator;
 mod order;
 mod params;
+mod partitions;
 mod pinned;
 mod precedence;
 mod qualifier;
@@ -93,6 +94,7 @@ use sql_parser::{Annotations, Statement};
 use sql_types::{Field, PgType};
 use sqlparser::tokenizer::Location;
 
+use crate::values::{ParamValues, ValueDependence};
 use params::ParamTypes;
 use scope::Scope;
 
@@ -108,6 +110,11 @@ pub struct Binder<'a> {
     pub annotations: &'a Annotations,
     /// The types of the parameters, as far as they are known.
     pub params: ParamTypes,
+    /// Their values.
+    pub values: ParamValues<'a>,
+    /// The decisions that depend on those values.
+    pub dependence: ValueDependence,
+    hierarchies: hierarchy::Hierarchies,
     /// All columns so far, by ID.
     pub columns: Vec<ColumnInfo>,
     /// The tables that were named, by ID.
@@ -182,6 +189,9 @@ impl<'a> Binder<'a> {
             text,
             annotations: Annotations::NONE,
             params: ParamTypes::given(given),
+            values: ParamValues::Any,
+            dependence: ValueDependence::default(),
+            hierarchies: hierarchy::Hierarchies::default(),
             columns: Vec::new(),
             tables: BTreeSet::new(),
             scanned: BTreeSet::new(),

@@ -15,6 +15,7 @@ mod bound;
 mod change;
 mod conflict;
 mod defaults;
+mod destinations;
 mod insert;
 mod key_locks;
 mod merge;

@@ -20,6 +20,7 @@
 mod binder;
 pub mod dml;
 pub mod tree;
+mod values;
 
 pub use binder::{
     Binder, Clause, ColumnInfo, HiddenFields, Output, ProcedureCall, Query, RelationRead, Site, Source,
@@ -28,3 +29,4 @@ pub use binder::{
     only_expression, routine_type,
 };
 pub use binder::{index_functions, oid_dependence};
+pub use values::{ParamValues, ValueDependence};

@@ -19,6 +19,7 @@ mod eval;
 mod expr;
 mod implication;
 mod integers;
+mod key_tests;
 mod rel;
 mod subplans;
 

@@ -19,6 +19,7 @@ use crate::expression::{Bindings, Evaluator};
 pub(crate) const BYTES_PER_SOURCE_BYTE: usize = 100;
 
 /// A host's plan of a statement, with the properties that routines need.
+#[derive(Clone)]
 pub struct StatementPlan<P> {
     /// The plan itself.
     pub executable: P,

@@ -12,7 +12,7 @@ use sql_error::SqlError;
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement};
-use sql_types::Datum;
+use sql_types::{Datum, Type};
 use txn::Transaction;
 
 use crate::body::StatementPlan;
@@ -77,11 +77,11 @@ pub trait Host: Send + Sync + 'static {
     /// Ends the innermost scope.
     fn leave(&mut self, saved: Self::SavedSettings);
 
-    /// Plans a statement that can refer to `variables`. Returns `cached` if that plan is still valid.
+    /// Plans a statement for the current values of its variables. Returns `cached` if that plan is still valid.
     fn plan_nested<'a>(
         &'a mut self,
         statement: &'a Statement,
-        variables: &'a (dyn Fn() -> Variables + Sync),
+        scope: &'a dyn VariableScope,
         cached: Option<Arc<StatementPlan<Self::Plan>>>,
     ) -> BoxFuture<'a, Result<Arc<StatementPlan<Self::Plan>>, SqlError>>;
 
@@ -142,4 +142,16 @@ pub struct TransactionEnd {
     pub chains: bool,
     /// The cursors of the enclosing FOR loops, which stay open.
     pub loop_cursors: Vec<Arc<str>>,
+}
+
+/// The variables that a statement can refer to.
+pub trait VariableScope: Sync {
+    /// Their names and types.
+    fn variables(&self) -> Variables;
+
+    /// The values for the [parameters of a plan](StatementPlan::variables).
+    ///
+    /// # Errors
+    /// If a row no longer fits its type.
+    fn values(&self, variables: &[(usize, Type)], context: &dyn Fn() -> Context) -> Result<Arc<[Datum]>, SqlError>;
 }

@@ -37,7 +37,7 @@ mod values;
 
 pub use body::StatementPlan;
 pub use call_stack::CallStack;
-pub use host::{Host, HostState, TransactionEnd};
+pub use host::{Host, HostState, TransactionEnd, VariableScope};
 pub use invoke::{run_call, run_do, serve, serve_alteration};
 pub use result::{Fetch, StatementResult};
 pub use timing::CallTime;

@@ -11,7 +11,6 @@ use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::Variables;
 use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
 use sql_catalog::pg_catalog::Context;
 use sql_context::interrupt::guarded;
@@ -30,7 +29,7 @@ use crate::body::StatementPlan;
 use crate::call_stack::CallStack;
 use crate::expression::{SimpleExpr, eval_context};
 use crate::frame::Frame;
-use crate::host::{Host, HostState, TransactionEnd};
+use crate::host::{Host, HostState, TransactionEnd, VariableScope};
 use crate::result::{Fetch, StatementResult};
 use crate::timing::CallTime;
 
@@ -250,7 +249,7 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
     fn plan_nested<'a>(
         &'a mut self,
         _: &'a Statement,
-        _: &'a (dyn Fn() -> Variables + Sync),
+        _: &'a dyn VariableScope,
         _: Option<Arc<StatementPlan<P>>>,
     ) -> BoxFuture<'a, Result<Arc<StatementPlan<P>>, SqlError>> {
         Box::pin(async move { refuse() })

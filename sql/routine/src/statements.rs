@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use sql_bind::Variables;
+use sql_catalog::pg_catalog::Context;
 use sql_error::{SqlError, code};
 use sql_parser::plpgsql::{NameConflict, Sql};
 use sql_parser::{Statement, StatementKind};
@@ -10,7 +12,7 @@ use sqlparser::ast;
 
 use crate::body::{BYTES_PER_SOURCE_BYTE, Body, StatementPlan, parse_statements};
 use crate::frame::Frame;
-use crate::host::Host;
+use crate::host::{Host, VariableScope};
 use crate::result::{Fetch, StatementResult};
 use crate::values::{fields_of, with_current_fields};
 
@@ -24,7 +26,7 @@ pub(crate) async fn plan_static<H: Host>(
     // Records and polymorphic parameters can change their types between executions.
     let cached = body.plans.lock()[index].clone().filter(|plan| frame.has_types(&plan.variables));
 
-    let plan = host.plan_nested(&body.statements[index], &|| frame.variables(), cached).await?;
+    let plan = host.plan_nested(&body.statements[index], frame, cached).await?;
     body.plans.lock()[index] = Some(plan.clone());
     Ok(plan)
 }
@@ -68,7 +70,7 @@ pub(crate) async fn run_dynamic<H: Host>(
         statements = vec![only.into_cursor(scrolls)];
     }
     for statement in statements {
-        let plan = host.plan_nested(&statement, &|| frame.variables(), None).await?;
+        let plan = host.plan_nested(&statement, &frame, None).await?;
         result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch.clone()).await?;
     }
     Ok(result)
@@ -97,13 +99,8 @@ async fn run_plan<H: Host>(
     }
 
     host.call_stack().writes += u64::from(plan.may_write);
-    let mut params = Vec::with_capacity(plan.variables.len());
-    for (variable, ty) in &plan.variables {
-        let value = frame.value(*variable).clone();
-        let has_rows = ty.base.element().unwrap_or(ty.base).is_row();
-        params.push(if has_rows { with_current_fields(&host.context(), value, ty.base)? } else { value });
-    }
-    let mut result = host.execute_nested(plan, statement, params.into(), is_volatile, fetch.clone()).await?;
+    let params = VariableScope::values(frame, &plan.variables, &|| host.context())?;
+    let mut result = host.execute_nested(plan, statement, params, is_volatile, fetch.clone()).await?;
 
     result.fields = result.columns.as_ref().map(|columns| fields_of(&host.context(), columns)).transpose()?;
     if let (Some(ty), Some([only])) = (&plan.record_type, result.fields.as_mut().and_then(Arc::get_mut)) {
@@ -114,6 +111,21 @@ async fn run_plan<H: Host>(
         result.parameters = frame.named_values(&Vec::from_iter(plan.variables.iter().map(|(variable, _)| *variable)));
     }
     Ok(result)
+}
+
+impl VariableScope for Frame<'_> {
+    fn variables(&self) -> Variables {
+        Frame::variables(self)
+    }
+
+    fn values(&self, variables: &[(usize, Type)], context: &dyn Fn() -> Context) -> Result<Arc<[Datum]>, SqlError> {
+        let value_of = |(variable, ty): &(usize, Type)| {
+            let value = self.value(*variable).clone();
+            let has_rows = ty.base.element().unwrap_or(ty.base).is_row();
+            if has_rows { with_current_fields(&context(), value, ty.base) } else { Ok(value) }
+        };
+        variables.iter().map(value_of).collect()
+    }
 }
 
 /// Rejects the statements that only a client can run.

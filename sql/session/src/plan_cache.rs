@@ -1,12 +1,12 @@
 //! Plans of queries that read only system tables, shared by the sessions of a node.
 //!
 //! Drivers, ORMs and tools send the same catalog queries on every new connection, and those take longer to plan than to run.
-//! A plan is reused only with the same catalog snapshot, database, users and settings.
+//! A plan is reused only with the same catalog snapshot, database, users and settings. It has no parameters.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use shortcuts::Shortcut;
 use sql_bind::Binder;
 use sql_bind::tree::Traits;
@@ -15,7 +15,6 @@ use sql_context::{Column, Users};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
 use sql_plan::QueryPlan;
-use sqlparser::ast;
 
 /// The limit on a statement's text, on its constants, and on its session's settings.
 const TEXT_BYTES_MAX: usize = 8 << 10;
@@ -29,7 +28,7 @@ const BYTES_MAX: usize = 8 << 20;
 pub(crate) type CachedPlan = (Arc<QueryPlan>, Arc<[Column]>);
 
 #[derive(Default)]
-pub(crate) struct PlanCache(Mutex<Entries>);
+pub(crate) struct PlanCache(RwLock<Entries>);
 
 #[derive(Default)]
 struct Entries {
@@ -47,40 +46,27 @@ struct Entry {
 }
 
 impl PlanCache {
-    /// A quick test that spares other statements the lock.
-    pub fn may_hold(statement: &Statement, FunctionContext { catalog, session }: FunctionContext<'_>) -> bool {
-        let sql = &*statement.sql;
-        // The query within another statement, such as PREPARE, has the text of that statement.
-        let starts_with = |word: &str| sql.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
-        matches!(statement.ast(), Some(ast::Statement::Query(_)))
-            && sql.len() <= TEXT_BYTES_MAX
-            && (sql.contains("pg_") || sql.contains("information_schema"))
-            && (starts_with("select") || starts_with("with"))
-            && statement.as_of.is_none()
-            && catalog.schema(session.database_id, &session.temporary_schema).is_none()
-    }
-
-    /// REQUIRES: [`PlanCache::may_hold`].
-    pub fn get(
-        &self,
-        statement: &Statement,
-        FunctionContext { catalog, session }: FunctionContext<'_>,
-    ) -> Option<CachedPlan> {
-        let entries = self.0.lock();
+    pub fn get(&self, statement: &Statement, context: FunctionContext<'_>) -> Option<CachedPlan> {
+        let FunctionContext { catalog, session } = context;
+        let entries = self.0.read();
         let entry = entries.by_text.get(&statement.sql)?;
         let settings = entry.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let matches = entry.catalog.as_ptr() == Arc::as_ptr(catalog)
             && entry.database_id == session.database_id
+            && !has_temporary_schema(context)
             && entry.users == session.users
             && settings.eq(session.settings.all_changed());
         (matches && Shortcut::SharedPlans.is_taken()).then(|| entry.plan.clone())
     }
 
-    /// Keeps a plan if its binder recorded nothing else that execution needs. REQUIRES: [`PlanCache::may_hold`].
+    /// Keeps a plan if its binder recorded nothing else that execution needs.
     pub fn offer(&self, statement: &Statement, binder: &Binder<'_>, plan: CachedPlan) {
         let FunctionContext { catalog, session } = binder.context;
         let is_shareable = plan.0.traits.has(Traits::SYSTEM)
             && !plan.0.traits.has(Traits::VOLATILE | Traits::EFFECTS)
+            && statement.sql.len() <= TEXT_BYTES_MAX
+            && statement.as_of.is_none()
+            && !has_temporary_schema(binder.context)
             && binder.tables.is_empty()
             && binder.routines.is_empty()
             && binder.params.is_empty()
@@ -102,7 +88,7 @@ impl PlanCache {
             plan,
         };
 
-        let mut entries = self.0.lock();
+        let mut entries = self.0.write();
         if entries.bytes + bytes > BYTES_MAX {
             *entries = Entries::default();
         }
@@ -110,4 +96,9 @@ impl PlanCache {
             entries.bytes += bytes;
         }
     }
+}
+
+/// Whether names may resolve to objects that only this session sees.
+fn has_temporary_schema(FunctionContext { catalog, session }: FunctionContext<'_>) -> bool {
+    catalog.schema(session.database_id, &session.temporary_schema).is_some()
 }

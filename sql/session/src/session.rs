@@ -8,6 +8,7 @@ mod constraints;
 mod control;
 mod copy;
 mod cursor;
+mod custom_plans;
 mod detached;
 mod execute;
 mod flows;

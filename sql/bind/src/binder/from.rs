@@ -92,7 +92,7 @@ impl Binder<'_> {
                 if !is_only && let Some(hierarchy) = self.hierarchy_of(table) {
                     item.locator = self.locator_of(&hierarchy);
                     columns.extend(&item.locator);
-                    rel = self.scan_hierarchy(&hierarchy, &columns)?;
+                    rel = self.scan_hierarchy(&hierarchy, rel, &columns)?;
                     item.lockable = Lockable::Hierarchy(hierarchy);
                 }
                 (self.behind_policies(rel, table, &columns, &commands[..=usize::from(lock.is_some())])?, item)

@@ -1,18 +1,37 @@
 //! Reads a partitioned table or an inheritance parent as the UNION ALL of the tables that store its rows.
 //!
 //! Only the privileges and policies of the named table apply.
+//!
+//! Until its query is complete, a scan of the root stands for the hierarchy. The query's conditions then select the
+//! partitions, so that the others are neither bound nor locked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_catalog::partition_map::PartitionMap;
 use sql_catalog::{Hierarchy, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::oid_dependence::routing_depends_on_ids;
 use super::{Binder, Result};
-use crate::tree::{ColumnId, Comparison, Expr, Membership, Node, Op, PartitionLevel, Rel, Scan, SetKind, SetOperation};
+use crate::tree::{
+    ColumnId, Comparison, Expr, Membership, Node, Op, PartitionLevel, Rel, Scan, SetKind, SetOperation, Traits,
+};
+use crate::values::ParamValues;
+use crate::values::conditions::{Above, rename};
+
+/// The hierarchies that a statement reads.
+#[derive(Default)]
+pub(super) struct Hierarchies {
+    /// Those of the current [query](Binder::with_members), by the first column of the root's scan.
+    pending: Option<BTreeMap<ColumnId, Mention>>,
+    expanded: Vec<Mention>,
+}
+
+/// One occurrence of a hierarchy in a statement.
+struct Mention {
+    hierarchy: Arc<Hierarchy>,
+    locator: Vec<ColumnId>,
+}
 
 impl Binder<'_> {
     /// A table with its descendants, if it is partitioned or has any.
@@ -33,29 +52,115 @@ impl Binder<'_> {
         columns
     }
 
-    /// All rows of a hierarchy. `row` has the root's columns and the locator. The hidden columns get no values.
-    pub(crate) fn scan_hierarchy(&mut self, hierarchy: &Arc<Hierarchy>, row: &[ColumnId]) -> Result<Rel> {
-        let root = &hierarchy.root;
+    /// All rows of a hierarchy, given the scan of its root. `row` has that scan's columns and the locator. The hidden
+    /// columns get no values.
+    pub(crate) fn scan_hierarchy(&mut self, hierarchy: &Arc<Hierarchy>, root: Rel, row: &[ColumnId]) -> Result<Rel> {
+        let Some(pending) = &mut self.hierarchies.pending else {
+            return self.with_members(|binder| binder.scan_hierarchy(hierarchy, root, row), |rel| rel);
+        };
+
+        let locator = row[hierarchy.root.columns.len()..].to_vec();
+        pending.insert(row[0], Mention { hierarchy: hierarchy.clone(), locator });
+        Ok(root)
+    }
+
+    /// Binds a whole query or write. Then replaces the roots of hierarchies in it by the members that it may need.
+    pub(crate) fn with_members<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+        rel_of: impl FnOnce(&mut T) -> &mut Rel,
+    ) -> Result<T> {
+        let enclosing = self.hierarchies.pending.replace(BTreeMap::new());
+        let bound = bind(self);
+        let pending = std::mem::replace(&mut self.hierarchies.pending, enclosing).unwrap_or_default();
+
+        let mut bound = bound?;
+        let rel = rel_of(&mut bound);
+        if matches!(self.values, ParamValues::Awaited) && (!self.params.is_empty() || self.has_variables()) {
+            self.dependence.analyze(rel, self.depth() > 0 || self.subplans > 0);
+        }
+        if !pending.is_empty() {
+            self.expand_hierarchies(rel, pending)?;
+        }
+        Ok(bound)
+    }
+
+    /// The hierarchy whose rows an operator produces, and the columns of their locator.
+    pub fn hierarchy_at(&self, rel: &Rel) -> Option<(Arc<Hierarchy>, Vec<ColumnId>)> {
+        let mut defined = Vec::new();
+        rel.node.add_defined(&mut defined);
+        let found = self.hierarchies.expanded.iter().find(|mention| defined.contains(&mention.locator[0]))?;
+        Some((found.hierarchy.clone(), found.locator.clone()))
+    }
+
+    fn expand_hierarchies(&mut self, rel: &mut Rel, mut pending: BTreeMap<ColumnId, Mention>) -> Result<()> {
+        let mut found = BTreeMap::new();
+        Above::default().for_each_scan(rel, &mut |scan, above| {
+            found.extend(pending.remove(&scan.first).map(|mention| (scan.first, (mention, above.conditions(scan)))));
+        });
+
+        // The others belong to queries that were bound only for their columns.
+        if !pending.is_empty() {
+            rel.walk_with_subplans(&mut |part| {
+                let is_left = matches!(&part.node, Node::Scan(scan) if pending.contains_key(&scan.first));
+                assert!(!is_left, "a nested query has not expanded its hierarchies");
+            });
+        }
+        self.replace_roots(rel, &found)?;
+        self.hierarchies.expanded.extend(found.into_values().map(|(mention, _)| mention));
+        Ok(())
+    }
+
+    fn replace_roots(&mut self, rel: &mut Rel, roots: &BTreeMap<ColumnId, (Mention, Vec<Expr>)>) -> Result<()> {
+        let (filter, source) = match &rel.node {
+            Node::Filter(conditions) => (&conditions[..], &rel.inputs[0]),
+            _ => (&[][..], &*rel),
+        };
+        if let Node::Scan(root) = &source.node
+            && let Some((mention, conditions)) = roots.get(&root.first)
+        {
+            *rel = self.members(root, mention, conditions, filter.to_vec())?;
+            return Ok(());
+        }
+        rel.inputs.iter_mut().try_for_each(|input| level(|| self.replace_roots(input, roots)))
+    }
+
+    /// The rows that pass `filter`, from the members in which `conditions` can hold.
+    fn members(&mut self, root: &Scan, mention: &Mention, conditions: &[Expr], mut filter: Vec<Expr>) -> Result<Rel> {
+        let Mention { hierarchy, locator } = mention;
         let mut scans = Vec::new();
-        if root.is_partitioned() {
-            let scan = self.plain_scan(root)?;
-            self.scan_partitions(scan, Vec::new(), &mut scans)?;
+        if root.table.is_partitioned() {
+            self.scan_partitions(root.clone(), Vec::new(), conditions, &mut scans)?;
         } else {
             for member in hierarchy.members.iter() {
                 scans.push((self.plain_scan(&member.table)?, Vec::new()));
             }
         }
 
-        let visible = root.visible_positions.iter().map(|position| row[*position]);
-        let columns = visible.chain(row[root.columns.len()..].iter().copied()).collect();
-        if scans.is_empty() {
-            return Ok(Rel::leaf(Node::Values(columns, Vec::new())));
-        }
-
+        let visible = Vec::from_iter(root.table.visible_positions.iter().map(|position| root.first + position));
+        let columns = [&visible[..], locator].concat();
         let branches = scans.into_iter().map(|(scan, levels)| self.member_branch(hierarchy, scan, levels));
-        let (inputs, sources) = branches.collect::<Result<(Vec<_>, Vec<_>)>>()?;
-        let union = SetOperation { kind: SetKind::Union, all: true, columns, sources, merge_order: Vec::new() };
-        Ok(Rel::new(Node::SetOperation(Box::new(union)), inputs))
+        let (mut inputs, sources) = branches.collect::<Result<(Vec<_>, Vec<_>)>>()?;
+
+        let rel = match &sources[..] {
+            [] => Rel::leaf(Node::Values(columns, Vec::new())),
+            [sources] => {
+                let mut branch = inputs.remove(0);
+                let is_plain =
+                    |test: &Expr| !test.traits.has(Traits::SUBQUERY) && !test.uses(|id| !visible.contains(&id));
+                if filter.iter().all(is_plain) {
+                    // The statement then has the form of one on a plain table, and can bypass the optimizer.
+                    rename(&mut filter, |id| Some(sources[visible.iter().position(|own| *own == id)?]));
+                    branch.inputs[0] = std::mem::take(&mut branch.inputs[0]).filter(std::mem::take(&mut filter));
+                }
+                branch.map(columns.into_iter().zip(sources.iter().map(|id| self.column(*id))).collect())
+            }
+            _ => {
+                let union = SetOperation { kind: SetKind::Union, all: true, columns, sources, merge_order: Vec::new() };
+                Rel::new(Node::SetOperation(Box::new(union)), inputs)
+            }
+        };
+        Ok(rel.filter(filter))
     }
 
     /// A function of the primary key of whichever member stores a row.
@@ -79,47 +184,6 @@ impl Binder<'_> {
         if arms.len() == 1 { arms.pop() } else { Some(Expr::new(Op::Case, arms, ty)) }
     }
 
-    fn plain_scan(&mut self, table: &Arc<Table>) -> Result<Scan> {
-        sql_context::interrupt::check()?;
-        let Node::Scan(scan) = self.scan(table)?.0.node else { unreachable!("a table is scanned") };
-        Ok(*scan)
-    }
-
-    /// Adds the scans of the leaves at or below a table, in the order of their bounds. `levels` lead to that table.
-    fn scan_partitions(
-        &mut self,
-        scan: Scan,
-        mut levels: Vec<PartitionLevel>,
-        leaves: &mut Vec<(Scan, Vec<PartitionLevel>)>,
-    ) -> Result<()> {
-        let table = &scan.table;
-        let Some(key) = &table.partition_key else {
-            leaves.push((scan, levels));
-            return Ok(());
-        };
-
-        let mut keys = Vec::new();
-        for (index, position) in table.positions_of_ids(&key.columns).into_iter().enumerate() {
-            let column = &table.columns[position];
-            keys.extend((!column.is_virtual()).then(|| (index, self.column(scan.first + position))));
-            keys.extend(scan.virtual_column(column.id).map(|form| (index, form.clone())));
-        }
-        if routing_depends_on_ids(self.context.catalog, table) {
-            keys.clear();
-        }
-
-        let (map, depth) = (PartitionMap::shared(self.context.catalog, table)?, levels.len());
-        levels.push(PartitionLevel { map: map.clone(), partition: 0, keys, tests: Vec::new() });
-
-        for (index, partition) in map.partitions().enumerate() {
-            let (below, mut levels) = (self.plain_scan(partition)?, levels.clone());
-            levels[depth].partition = index;
-            rename_keys(&mut levels, &scan, &below)?;
-            level(|| self.scan_partitions(below, levels, leaves))?;
-        }
-        Ok(())
-    }
-
     /// One input of the union, and its columns.
     fn member_branch(
         &mut self,
@@ -141,19 +205,6 @@ impl Binder<'_> {
         scan.membership = Some(Arc::new(Membership { hierarchy: hierarchy.clone(), levels }));
         Ok((Rel::leaf(Node::Scan(Box::new(scan))).map(locator.into_iter().zip(values).collect()), sources))
     }
-}
-
-/// Rewrites partition keys from the columns of a table's scan to those of its partition's.
-fn rename_keys(levels: &mut [PartitionLevel], parent: &Scan, partition: &Scan) -> Result<()> {
-    let positions = BTreeMap::from_iter(parent.table.positions_in(&partition.table)?);
-    for (_, key) in levels.iter_mut().flat_map(|level| &mut level.keys) {
-        key.walk_mut(&mut |part| {
-            if let Some(position) = part.as_column().and_then(|id| positions.get(&parent.position(id)?)) {
-                part.op = Op::Column(partition.first + position);
-            }
-        });
-    }
-    Ok(())
 }
 
 fn oid_of(table: &Table) -> Expr {

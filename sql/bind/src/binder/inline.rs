@@ -146,8 +146,11 @@ impl Binder<'_> {
         inner.columns = std::mem::take(&mut self.columns);
         inner.scopes = self.scopes.iter().map(|_| Scope::default()).collect();
         inner.subplans = self.subplans;
+        inner.values = self.values;
+        inner.hierarchies = std::mem::take(&mut self.hierarchies);
         let bound = with_room(levels, || inner.resolved_query(query));
         self.columns = std::mem::take(&mut inner.columns);
+        self.hierarchies = std::mem::take(&mut inner.hierarchies);
 
         // Subqueries are compared by their text, which would not tell two calls with different arguments apart.
         let is_ambiguous = inner.subplans != self.subplans && !args.is_empty();
@@ -168,6 +171,7 @@ impl Binder<'_> {
         }
 
         self.subplans = inner.subplans;
+        self.dependence.append(inner.dependence);
         self.scanned.extend(&inner.tables);
         self.tables.append(&mut inner.tables);
         self.past_reads.append(&mut inner.past_reads);

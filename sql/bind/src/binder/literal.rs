@@ -5,7 +5,7 @@ use sql_types::{Datum, IntervalStyle, PgType, Type, bits, interval, interval_mod
 use sqlparser::ast::{self, Value};
 
 use super::{Binder, Result, fail};
-use crate::tree::{Expr, Op};
+use crate::tree::Expr;
 
 /// The most parameters that the protocol can carry.
 const PARAMS_MAX: usize = 65_535;
@@ -39,7 +39,7 @@ impl Binder<'_> {
     /// The parameter of this number, from 0, whose type becomes `wanted` if it had none.
     pub(super) fn parameter(&mut self, number: usize, wanted: PgType) -> Result<Expr> {
         let ty = self.context.catalog.user_types().resolve(&self.params.infer(number, wanted).into())?;
-        self.constrained(Expr::new(Op::Param(number), Vec::new(), ty.base), &ty)
+        self.constrained(self.parameter_or_value(number, ty.base.into()), &ty)
     }
 }
 

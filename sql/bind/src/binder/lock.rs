@@ -172,7 +172,7 @@ impl Binder<'_> {
     pub(super) fn query_in_from(&mut self, query: &ast::Query, mode: Option<LockMode>) -> Result<(Query, Lockable)> {
         let (bound, locks) = match mode {
             Some(mode) => level(|| self.with(query, |binder| binder.push_down(query, mode)))?,
-            None => (self.query(query)?, SubqueryLocks::default()),
+            None => (self.merged_query(query)?, SubqueryLocks::default()),
         };
         Ok((Query { rel: bound.rel, outputs: self.resolve_outputs(bound.outputs)? }, Lockable::Subquery(locks)))
     }

@@ -1,9 +1,11 @@
-//! The types of a statement's parameters, found while binding.
+//! The types of a statement's parameters, found while binding, and their values.
 
 use sql_error::code;
-use sql_types::PgType;
+use sql_types::{PgType, Type};
 
-use super::{Result, fail};
+use super::{Binder, Clause, Result, fail};
+use crate::tree::{Expr, Op};
+use crate::values::ParamValues;
 
 /// For each parameter its type; `Unknown` while it has met nothing, `None` while it was not mentioned.
 #[derive(Debug)]
@@ -48,5 +50,29 @@ impl ParamTypes {
             ),
         };
         self.0.iter().enumerate().map(finish).collect()
+    }
+}
+
+impl Binder<'_> {
+    /// Whether the statement must be bound again with values, before it can run.
+    pub fn awaits_values(&self) -> bool {
+        matches!(self.values, ParamValues::Awaited) && !self.dependence.is_empty()
+    }
+
+    /// A reference to a parameter, or its value in a clause that decides the plan. Other clauses keep the reference,
+    /// because GROUP BY, DISTINCT and ORDER BY compare their expressions.
+    pub(super) fn parameter_or_value(&self, number: usize, ty: Type) -> Expr {
+        if let ParamValues::Known { values, substituted } = self.values
+            && substituted.contains(&number)
+            && matches!(
+                self.scopes[self.depth()].clause,
+                Clause::Row("WHERE" | "JOIN/ON" | "FROM" | "LIMIT" | "OFFSET")
+            )
+            && !matches!(ty.base, PgType::Unknown | PgType::Void)
+            && let Some(value) = values.get(number)
+        {
+            return Expr::constant(value.clone(), ty);
+        }
+        Expr::new(Op::Param(number), Vec::new(), ty)
     }
 }

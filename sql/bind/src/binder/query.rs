@@ -56,6 +56,11 @@ impl Query {
 impl Binder<'_> {
     /// Binds a query within the scope at hand.
     pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        self.with_members(|binder| binder.merged_query(query), |query| &mut query.rel)
+    }
+
+    /// The same for a query whose operators become part of the enclosing one.
+    pub(super) fn merged_query(&mut self, query: &ast::Query) -> Result<Query> {
         sql_context::interrupt::check()?;
         level(|| self.with(query, |binder| binder.query_behind_with(query)))
     }

@@ -172,7 +172,7 @@ impl<'a> Binder<'a> {
                     self.used_variables.iter().position(|used| *used == variable).unwrap_or(self.used_variables.len());
                 self.used_variables.extend((number == self.used_variables.len()).then_some(variable));
                 self.params.infer(number, ty.base);
-                Expr::new(Op::Param(number), Vec::new(), ty.clone())
+                self.parameter_or_value(number, ty.clone())
             }
         };
         let mut value = fields.iter().try_fold(value, |row, name| field_named(self.with_fields(&row.ty), row, name))?;

@@ -188,11 +188,19 @@ impl Binder<'_> {
             rights,
             ..Binder::new(FunctionContext { session: &session, ..self.context }, "", &[])
         };
+        // The statement's conditions select the partitions of a view too, but a new definition must not record them.
+        let shares_hierarchies = self.recording.is_none();
+        if shares_hierarchies {
+            inner.hierarchies = std::mem::take(&mut self.hierarchies);
+        }
         let bound = with_room(own_levels, || match stored.query.resolved() {
             Some(definition) => inner.with_pins(definition, bind),
             None => bind(&mut inner),
         });
 
+        if shares_hierarchies {
+            self.hierarchies = std::mem::take(&mut inner.hierarchies);
+        }
         self.absorb(inner);
 
         // A position in the definition is meaningless in the statement's text.

@@ -193,7 +193,7 @@ impl Binder<'_> {
         terms: [&SetExpr; 2],
         quantifier: ast::SetQuantifier,
     ) -> Result<Query> {
-        let Query { rel, outputs } = self.body(terms[0])?;
+        let Query { rel, outputs } = self.with_members(|binder| binder.body(terms[0]), |term| &mut term.rel)?;
         let mut first = Query { rel, outputs: self.resolve_outputs(outputs)? };
         let (round, traversal) = (self.new_column(PgType::Int8), self.annotations.traversal(&cte.alias.name));
         let names: Vec<String> = columns_of(&first, cte)?.into_iter().map(|(name, _)| name).collect();
@@ -202,7 +202,7 @@ impl Binder<'_> {
         }
         (self.named[own].columns, self.named[own].rows) =
             (columns_of(&first, cte)?, Rows::WorkTable(round, names.len()));
-        let mut step = self.body(terms[1])?;
+        let mut step = self.with_members(|binder| binder.body(terms[1]), |term| &mut term.rel)?;
         if matches!(self.named[own].rows, Rows::WorkTable(..)) {
             // The name was another's.
             return self

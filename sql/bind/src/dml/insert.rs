@@ -103,6 +103,9 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
     new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
     new_rows.rules.assigned = input.targets();
     input.note_values(&mut new_rows.rules);
+    if let Some(hierarchy) = &new_rows.rules.hierarchy {
+        super::destinations::use_for_insert(hierarchy, &input.rel, &input.positions, &input.values, binder)?;
+    }
 
     let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })

@@ -19,8 +19,9 @@ enum Effect {
     Update(BTreeSet<String>),
 }
 
-/// Records the locks for checking new rows of a table. REQUIRES: its written descendants are recorded as used.
+/// Records the locks for checking new rows of a table, in any of its partitions.
 pub fn lock_referenced(table: &Table, binder: &mut Binder<'_>) {
+    super::destinations::use_all(table, binder);
     record(table, &[Effect::Insert], binder);
 }
 
@@ -48,7 +49,7 @@ pub(super) fn lock_related(write: &BoundWrite, binder: &mut Binder<'_>) {
 fn record(table: &Table, effects: &[Effect], binder: &mut Binder<'_>) {
     let catalog = binder.context.catalog;
     let mut todo = Vec::new();
-    for table in catalog.table_tree(table.id).into_iter().filter(|table| binder.tables.contains(&table.id)) {
+    for table in binder.used_tree(table) {
         todo.extend(effects.iter().map(|effect| (table.id, effect.clone())));
     }
 

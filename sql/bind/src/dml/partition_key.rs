@@ -15,7 +15,7 @@ pub struct BoundPartitionKey {
     /// The partitioned table.
     pub table: Arc<Table>,
     /// The bounds of its partitions.
-    pub map: PartitionMap,
+    pub map: Arc<PartitionMap>,
     /// The positions of the key's columns in the partitioned table.
     pub positions: Vec<usize>,
     /// The expressions of the virtual columns among them, by position. Column IDs are positions too.
@@ -30,7 +30,7 @@ impl BoundPartitionKey {
     /// Binds the key of `table` for rows of `source`.
     pub fn bind(
         table: &Arc<Table>,
-        map: PartitionMap,
+        map: Arc<PartitionMap>,
         source: &Table,
         context: FunctionContext<'_>,
     ) -> Result<Self, SqlError> {
@@ -63,8 +63,8 @@ impl BoundPartitionKey {
         let (mut keys, mut partition) = (Vec::new(), table);
         while let Some(parent) = context.catalog.partition_parent(partition) {
             let map = match partition.partition_bound {
-                Some(PartitionBound::Default) => PartitionMap::new(context.catalog, parent)?,
-                _ => PartitionMap::of_some(context.catalog, parent, [partition])?,
+                Some(PartitionBound::Default) => PartitionMap::shared(context.catalog, parent)?,
+                _ => Arc::new(PartitionMap::of_some(context.catalog, parent, [partition])?),
             };
             keys.insert(0, (Self::bind(parent, map, table, context)?, partition.id));
             partition = parent;

@@ -12,7 +12,7 @@ use sql_types::Field;
 use sqlparser::ast;
 
 use super::bound::{BoundQuery, BoundWrite};
-use super::{change, insert, key_locks, merge};
+use super::{change, destinations, insert, key_locks, merge};
 use crate::binder::{Binder, Query, binding_order, mentions, name_parts, normalize};
 use crate::tree::{RoutineCall, Traits};
 
@@ -190,12 +190,15 @@ fn bind_write(write: &Write, binder: &mut Binder<'_>) -> Result<Box<BoundWrite>,
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
 
-    let mut bound = match &write.command {
+    let bind = |binder: &mut Binder<'_>| match &write.command {
         Command::Insert(insert) => insert::bind(write, insert, binder),
         Command::Update(set, rows) => change::bind(write, Some(set), rows, binder),
         Command::Delete(rows) => change::bind(write, None, rows, binder),
         Command::Merge(merge) => merge::bind(write, merge, binder),
-    }?;
+    };
+    let mut bound = binder.with_members(bind, |bound| &mut bound.source.rel)?;
+    bound.source.columns.extend_from_slice(&binder.columns[bound.source.columns.len()..]);
+    destinations::use_for_changes(&bound, binder);
     key_locks::lock_related(&bound, binder);
 
     let has_xmax = matches!(write.command, Command::Insert(_)) && !bound.table.is_plain_view();

@@ -31,7 +31,7 @@ impl Target {
     pub fn scan(written: &Written, alias: Option<&ast::Ident>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
         let mut target = Target::add(written, alias, binder)?;
         if let Some(hierarchy) = &written.hierarchy {
-            target.rel = binder.scan_hierarchy(hierarchy, &target.row.columns)?;
+            target.rel = binder.scan_hierarchy(hierarchy, target.rel, &target.row.columns)?;
         }
         Ok(target)
     }
@@ -127,12 +127,6 @@ fn use_target(
 /// Makes the descendants of a statement's table targets too, unless it is named with ONLY.
 pub(super) fn include_descendants(written: &mut Written, is_only: bool, binder: &mut Binder<'_>) {
     written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
-
-    let catalog = binder.context.catalog;
-    let tables = written.hierarchy.iter().flat_map(|hierarchy| hierarchy.tables());
-    for table in tables.filter(|table| catalog.is_visible_in(table, written.table().id)) {
-        binder.tables.insert(table.id);
-    }
 }
 
 /// Resolves the target of a statement that does not accept views.

@@ -68,7 +68,7 @@ impl Router {
         let mut table = root.clone();
         while table.is_partitioned() {
             let key = self.keys.get_or_bind(table.id, || {
-                BoundPartitionKey::bind(&table, PartitionMap::new(context.catalog, &table)?, root, context)
+                BoundPartitionKey::bind(&table, PartitionMap::shared(context.catalog, &table)?, root, context)
                     .map(PartitionKey::new)
             })?;
             table = partition_for(&key, running, &row).await?;

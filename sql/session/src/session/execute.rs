@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use shortcuts::Shortcut;
-use sql_context::Column;
 use sql_context::timeouts::Deadline;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
@@ -351,7 +350,8 @@ impl Session {
         }
         self.advisory_locks.check_still_held()?;
         let advisory_mark = self.advisory_locks.mark();
-        let planned = deadline.hold(&options.cancel, pin!(self.begin(prepared))).await?;
+        let planned = deadline.hold(&options.cancel, pin!(self.begin(prepared, params))).await?;
+        prepared.count_execution(&planned);
         if !self.open.cursors.is_empty()
             && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted
             && (planned.locks_or_calls() || planned.writes(&prepared.statement).is_some())
@@ -409,7 +409,7 @@ impl Session {
     }
 
     /// Begins the transaction that a statement runs in, with the plan it runs by.
-    async fn begin(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
+    async fn begin(&mut self, prepared: &Arc<Prepared>, params: &[Datum]) -> Result<Arc<Planned>, SqlError> {
         if prepared.planned.load().resolves_names_late(&prepared.statement)
             && !sql_schema::is_private_ddl(&prepared.statement.kind, &self.catalog(), &self.view())
         {
@@ -424,7 +424,7 @@ impl Session {
                 self.adopt_catalog()?;
             }
             self.handle().await?;
-            let planned = self.current_plan(prepared).await?;
+            let planned = self.current_plan(prepared, params).await?;
             if self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
                 continue;
             }
@@ -527,6 +527,7 @@ impl Session {
     }
 
     pub(super) fn running_plan(&self, planned: &Planned, params: &Arc<[Datum]>) -> Running {
+        assert!(planned.outline.is_none(), "an outline is never executed");
         // At READ COMMITTED a conflict in another table must retry the statement, and a load cannot be undone.
         let may_be_retried =
             || planned.tables.len() > 1 && self.modes().isolation.runs_as == txn::Isolation::ReadCommitted;
@@ -538,17 +539,6 @@ impl Session {
             steps: Vec::from_iter(planned.source.clone()),
             routines: planned.calls_session.then(|| self.routines_for(&planned.tables, planned.locks_rows())),
             ..self.running(params.clone())
-        }
-    }
-
-    /// The rows of a query that is part of the statement in hand.
-    pub(crate) async fn query_rows(&mut self, statement: &Statement) -> Result<(Arc<[Column]>, RowStream), SqlError> {
-        self.handle().await?;
-        let planned = self.plan_to_run(statement, &[]).await?;
-        self.use_planned(&planned).await?;
-        match self.run(&planned, statement, &Arc::from([])).await? {
-            Outcome::Rows { columns, rows, .. } => Ok((columns, rows)),
-            _ => Err(SqlError::unsupported("a statement that returns no rows in this place")),
         }
     }
 }

@@ -23,7 +23,7 @@ use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
 use super::as_of::parameters_of;
-use super::plan::Planned;
+use super::plan::{PlanRequest, Planned, Purpose};
 use super::schema_host::SchemaHost;
 use super::{Outcome, Session};
 
@@ -133,8 +133,12 @@ fn plan_write(
     let (catalog, view) = (session.catalog(), session.view());
     let context = FunctionContext { catalog: &catalog, session: &view };
     Planned::new(
-        statement,
-        (given, None),
+        &PlanRequest {
+            statement: statement.clone(),
+            given: given.to_vec(),
+            variables: None,
+            purpose: Purpose::Generic,
+        },
         context,
         session.settings.version(),
         session.memory.nothing(),

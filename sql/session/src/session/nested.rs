@@ -15,15 +15,15 @@ use sql_error::{RetryScope, SqlError};
 use sql_execute::postponed::PostponedChecks;
 use sql_execute::{KeptRows, RowStream, SuspendedQuery};
 use sql_parser::{CursorStatement, Statement, StatementKind};
-use sql_routine::{CallStack, Fetch, Host, HostState, StatementPlan, StatementResult, TransactionEnd};
+use sql_routine::{CallStack, Fetch, Host, HostState, StatementPlan, StatementResult, TransactionEnd, VariableScope};
 use sql_types::{Datum, PgType};
 use txn::Transaction;
 
-use super::plan::{Plan, Planned};
+use super::plan::{Plan, Planned, Purpose};
 use super::row_limit::RowLimit;
 use super::settings::{Entered, Severity};
 use super::undo::{AttemptMark, SessionMark};
-use super::{Notice, Outcome, Session};
+use super::{Notice, Outcome, Session, custom_plans};
 
 /// Attempts of a statement that has its own snapshot, before its transaction fails.
 const ATTEMPTS_MAX: u32 = 64;
@@ -31,8 +31,12 @@ const ATTEMPTS_MAX: u32 = 64;
 const NOTICE_BYTES: usize = 512;
 
 /// A plan, and the catalog for which it is valid.
+#[derive(Clone)]
 pub struct NestedPlan {
+    /// The plan of the latest execution.
     planned: Arc<Planned>,
+    /// The same, or its outline.
+    prepared: Arc<Planned>,
     catalog: Weak<Catalog>,
 }
 
@@ -138,7 +142,7 @@ impl Host for Session {
     fn plan_nested<'a>(
         &'a mut self,
         statement: &'a Statement,
-        variables: &'a (dyn Fn() -> Variables + Sync),
+        scope: &'a dyn VariableScope,
         cached: Option<Arc<StatementPlan<NestedPlan>>>,
     ) -> BoxFuture<'a, Result<Arc<StatementPlan<NestedPlan>>, SqlError>> {
         Box::pin(async move {
@@ -147,10 +151,14 @@ impl Host for Session {
             self.adopt_catalog()?;
             loop {
                 let catalog = Arc::downgrade(self.handle().await?.catalog());
-                let plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
+                let mut plan = match cached.as_ref().filter(|cached| cached.executable.is_valid(self, &catalog)) {
                     Some(cached) => cached.clone(),
-                    None => NestedPlan::make(self, statement, &variables(), catalog).await?,
+                    None => NestedPlan::make(self, statement, &scope.variables(), catalog).await?,
                 };
+                if plan.executable.prepared.outline.is_some() {
+                    plan = Box::pin(NestedPlan::for_values(self, plan, scope)).await?;
+                }
+
                 let planned = &plan.executable.planned;
                 if self.starts_rechecking(&plan.tables, &planned.past_reads, planned.calls_routines).await? {
                     continue;
@@ -288,7 +296,8 @@ impl NestedPlan {
         catalog: Weak<Catalog>,
     ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
         session.calls.set_variables(statement, variables);
-        let planned = Box::pin(session.plan(statement, &[])).await.map_err(SqlError::without_position)?;
+        let request = Box::new(session.request(statement, &[], Purpose::Prepared));
+        let planned = Box::pin(session.plan_request(&request)).await.map_err(SqlError::without_position)?;
 
         let is_utility = matches!(planned.plan, Plan::Utility);
         let write_command = planned.writes(statement);
@@ -305,14 +314,37 @@ impl NestedPlan {
             tables: planned.tables.clone(),
             may_write: write_command.is_some() || (is_utility && planned.may_change_rows(statement)),
             write_command,
-            executable: NestedPlan { planned, catalog },
+            executable: NestedPlan { prepared: planned.clone(), planned, catalog },
         }))
+    }
+
+    /// The plan for the current values of the variables.
+    async fn for_values(
+        session: &mut Session,
+        latest: Arc<StatementPlan<NestedPlan>>,
+        scope: &dyn VariableScope,
+    ) -> Result<Arc<StatementPlan<NestedPlan>>, SqlError> {
+        let params = scope.values(&latest.variables, &|| session.context())?;
+        let planned = custom_plans::for_values(session, latest.executable.prepared.clone(), &params).await;
+        let planned = planned.map_err(SqlError::without_position)?;
+        if Arc::ptr_eq(&planned, &latest.executable.planned) {
+            return Ok(latest);
+        }
+        assert!(
+            planned.used_variables == latest.executable.prepared.used_variables,
+            "values have changed the parameters of a statement"
+        );
+
+        let mut plan = Arc::unwrap_or_clone(latest);
+        plan.tables.clone_from(&planned.tables);
+        plan.executable.planned = planned;
+        Ok(Arc::new(plan))
     }
 
     fn is_valid(&self, session: &Session, catalog: &Weak<Catalog>) -> bool {
         self.catalog.ptr_eq(catalog)
-            && self.planned.settings_version == session.settings.version()
-            && self.planned.statistics_version == session.shared.manager.current().statistics.version()
+            && self.prepared.settings_version == session.settings.version()
+            && self.prepared.statistics_version == session.shared.manager.current().statistics.version()
             // A utility statement plans its query as it runs, so its variables must be recorded again.
             && !matches!(self.planned.plan, Plan::Utility)
             && Shortcut::RoutinePlans.is_taken()

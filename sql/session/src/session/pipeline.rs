@@ -96,6 +96,10 @@ impl Session {
             }
         }
 
+        for ((prepared, _), (planned, _)) in statements.iter().zip(&group).take(outcomes.len()) {
+            prepared.count_execution(planned);
+        }
+
         let waits = self.waits();
         self.open.lookahead.record(statements.len(), outcomes.len(), waits);
         self.tracker.time_ahead =
@@ -120,7 +124,7 @@ impl Session {
 
         let mut group = Vec::new();
         for (prepared, params) in statements {
-            let Ok(planned) = self.current_plan(prepared).await else { break };
+            let Ok(planned) = self.current_plan(prepared, params).await else { break };
             let Ok(reread) = prepared.reread(params, || self.view()) else { break };
 
             let pin = &self.open_handle().pin;

@@ -3,11 +3,19 @@
 mod calls;
 mod cursor;
 mod demand;
+mod request;
+mod shape;
+mod variants;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use sql_bind::dml::{BoundStatement, lock_referenced};
-use sql_bind::{Binder, Output, ProcedureCall, Query, Source, Variables, find_relation, find_table, name_parts};
+use sql_bind::tree::{Expr, Rel};
+use sql_bind::{
+    Binder, Output, ParamValues, ProcedureCall, Query, Source, ValueDependence, find_relation, find_table, name_parts,
+};
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
 use sql_context::interrupt::guarded;
@@ -22,11 +30,13 @@ use sql_parser::{
     CopySource, CopyStatement, CursorStatement, Explain, Explained, Statement, StatementKind, TableStatement,
 };
 use sql_plan::physical::{Action, Mutation, QueryPlan};
-use sql_types::PgType;
+use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
 use crate::plan_cache::PlanCache;
 pub(crate) use cursor::CursorPlan;
+pub(crate) use request::{PlanCacheMode, PlanRequest, Purpose};
+pub(crate) use variants::Variants;
 
 /// What executes a statement.
 pub(crate) enum Plan {
@@ -84,6 +94,14 @@ pub(crate) struct Planned {
     /// Within a routine: the variable that each parameter stands for.
     pub used_variables: Vec<usize>,
     pub params: Vec<PgType>,
+    /// Its decisions that depend on their values.
+    pub dependence: ValueDependence,
+    /// Set if it only describes its statement, and one of these variants must be executed instead.
+    pub outline: Option<Box<(PlanRequest, Mutex<Variants>)>>,
+    /// Set if it is made for some values: the parameters that have become constants.
+    pub substituted: Option<BTreeSet<usize>>,
+    /// A hash of its statement without constants, and of the tables that it names.
+    pub query_id: u64,
     pub columns: Option<Arc<[Column]>>,
     /// The tables it uses, by ID.
     pub tables: Vec<u32>,
@@ -118,26 +136,45 @@ impl std::fmt::Debug for Planned {
 }
 
 impl Planned {
-    /// Binds and plans a statement, of whose parameters the client has fixed these types; or which are variables of a routine.
+    /// Binds and plans a statement.
     pub fn new(
-        statement: &Statement,
-        (given, variables): (&[Option<PgType>], Option<&Variables>),
+        request: &PlanRequest,
         context: FunctionContext<'_>,
         settings_version: u64,
         constants: Hold,
         cache: Option<&PlanCache>,
         source: Option<&[Output]>,
     ) -> Result<Self, SqlError> {
-        let cache =
-            cache.filter(|_| given.is_empty() && variables.is_none() && PlanCache::may_hold(statement, context));
-        let mut binder = Binder::of_statement(context, statement, given).with_variables(variables);
+        let PlanRequest { statement, given, variables, purpose } = request;
+        let cache = cache.filter(|_| request.is_shareable());
+        let values = request.values(context.session);
+        let mut binder = Binder::of_statement(context, statement, given).with_variables(variables.as_deref());
+        binder.values = values;
         binder.source = source_of(statement, source);
 
-        let planned = Self::bind(statement, binder, settings_version, constants, cache)?;
+        let mut planned = Self::bind(statement, binder, settings_version, constants, cache)?;
+        if let Purpose::Values(_, substituted) = purpose {
+            planned.substituted =
+                (!substituted.is_empty() || !planned.dependence.is_empty()).then(|| substituted.clone());
+        } else if matches!(values, ParamValues::Awaited) && !matches!(planned.plan, Plan::Utility) {
+            planned.await_values(request, PlanCacheMode::of(context.session));
+        }
+
         if planned.calls_routines && context.session.settings.has_strict_privileges() {
             calls::require_execute(&planned.plan, &context.catalog.enabled_in(context.session))?;
         }
         Ok(planned)
+    }
+
+    /// Makes it an outline, if values decide its plan.
+    fn await_values(&mut self, request: &PlanRequest, mode: PlanCacheMode) {
+        if mode == PlanCacheMode::Custom {
+            self.dependence.deciding.extend(0..self.params.len());
+        }
+        if !self.dependence.is_empty() {
+            let given = self.params.iter().copied().map(Some).collect();
+            self.outline = Some(Box::new((PlanRequest { given, ..request.clone() }, Mutex::default())));
+        }
     }
 
     /// Plans a statement without privileges and policies, to learn its parameters and columns. The plan matches no
@@ -207,6 +244,10 @@ impl Planned {
                 calls_routines,
                 calls_session: calls_routines || binder.changes_settings,
                 call_targets,
+                query_id: query_id(statement, &binder),
+                dependence: binder.dependence,
+                outline: None,
+                substituted: None,
                 used_variables: binder.used_variables,
                 params: binder.params.finish()?,
                 columns,
@@ -220,6 +261,15 @@ impl Planned {
         };
         contained(levels, || guarded(plan_statement))
     }
+}
+
+/// The same text can name different tables, depending on the search path. Partitions depend on values, so they do not count.
+fn query_id(statement: &Statement, binder: &Binder<'_>) -> u64 {
+    let catalog = binder.context.catalog;
+    let parent_of = |id: u32| catalog.partition_parent(catalog.table(id)?);
+    let named =
+        binder.tables.iter().filter(|id| parent_of(**id).is_none_or(|parent| !binder.tables.contains(&parent.id)));
+    named.fold(statement.fingerprint, |id, table| sql_stats::query_id(id, &table.to_le_bytes()))
 }
 
 fn source_of<'a>(statement: &Statement, outputs: Option<&'a [Output]>) -> Source<'a> {
@@ -258,17 +308,16 @@ fn changed_tables(plan: &Plan, statement: &Statement, context: FunctionContext<'
     mutations.map(|mutation| mutation.table.id).chain(copied).collect()
 }
 
-/// Adds the partitions of changed tables, and their inheritance children that the statement uses.
+/// Adds the descendants of changed tables that the statement uses. COPY is not bound yet, and may use all partitions.
 fn with_descendants(mut changed: Vec<u32>, binder: &Binder<'_>) -> Vec<u32> {
     let catalog = binder.context.catalog;
-    let parents = changed.iter().filter(|id| catalog.has_children(**id));
-    let descendants = Vec::from_iter(parents.flat_map(|id| catalog.visible_tree(*id).split_off(1)));
-    changed.extend(
-        descendants
-            .iter()
-            .filter(|table| table.is_partition() || binder.tables.contains(&table.id))
-            .map(|table| table.id),
-    );
+    let parents =
+        Vec::from_iter(changed.iter().filter(|id| catalog.has_children(**id)).filter_map(|id| catalog.table(*id)));
+    for parent in parents {
+        let is_unbound = parent.is_partitioned() && !binder.tables.contains(&parent.id);
+        let tree = if is_unbound { catalog.visible_tree(parent.id) } else { binder.used_tree(parent) };
+        changed.extend(tree.iter().map(|table| table.id).filter(|id| *id != parent.id));
+    }
     changed
 }
 
@@ -357,7 +406,14 @@ fn bind_only(statement: &Preparable, binder: &mut Binder<'_>) -> Result<(), SqlE
 
 fn plan_query(Query { rel, outputs }: Query, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
     let outputs = binder.resolve_outputs(outputs)?;
-    let (columns, outputs) = (binder.describe(&outputs), outputs.into_iter().map(|output| output.expr).collect());
+    let columns = binder.describe(&outputs);
+    let outputs = outputs.into_iter().map(|output| output.expr);
+
+    // An outline needs only the types of its outputs.
+    let (rel, outputs) = match binder.awaits_values() {
+        true => (Rel::default(), outputs.map(|output| Expr::constant(Datum::Null, output.ty)).collect()),
+        false => (rel, outputs.collect()),
+    };
     Ok((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns))), Some(columns)))
 }
 

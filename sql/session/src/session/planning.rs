@@ -17,54 +17,37 @@ use sql_error::stack::contained;
 use sql_error::{RetryScope, SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::Statement;
-use sql_types::PgType;
+use sql_types::{Datum, PgType};
 
-use super::plan::{Planned, is_missing};
-use super::{LONG_TEXT_BYTES, Prepared, Session};
+use super::plan::{PlanRequest, Planned, Purpose, is_missing};
+use super::{LONG_TEXT_BYTES, Prepared, Session, custom_plans};
 
 /// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
 const PLANNED_HERE_LEVELS_MAX: usize = 48;
 
 impl Session {
-    /// Plans a statement by the catalog of the open transaction, which it may begin anew; by the newest if none is open.
+    /// A request to plan a statement, with the variables of its routine if it has one.
+    pub(super) fn request(&self, statement: &Statement, given: &[Option<PgType>], purpose: Purpose) -> PlanRequest {
+        let variables = self.calls.variables_of(statement);
+        PlanRequest { statement: statement.clone(), given: given.to_vec(), variables, purpose }
+    }
+
+    /// The generic plan of a statement.
     pub(super) async fn plan(
         &mut self,
         statement: &Statement,
         given: &[Option<PgType>],
     ) -> Result<Arc<Planned>, SqlError> {
-        let (settings_version, variables) = (self.settings.version(), self.calls.variables_of(statement));
+        self.plan_request(&self.request(statement, given, Purpose::Generic)).await
+    }
+
+    /// Plans a statement by the catalog of the open transaction, which it may begin anew; by the newest if none is open.
+    pub(super) async fn plan_request(&mut self, request: &PlanRequest) -> Result<Arc<Planned>, SqlError> {
         let mut refreshed = false;
         loop {
-            let (catalog, view) = (self.catalog(), self.view());
-            let hold = self.memory.nothing();
-            let result = if Shortcut::PlanningThread.is_taken_if(is_large(statement)) {
-                let (statement, given, catalog) = (statement.clone(), given.to_vec(), catalog.clone());
-                let (apart, variables) = (self.apart.clone(), variables.clone());
-                let plan = move || {
-                    let _entered = interrupt::enter(&apart.work(interrupt::current()));
-                    let context = FunctionContext { catalog: &catalog, session: &view };
-                    Planned::new(
-                        &statement,
-                        (&given, variables.as_deref()),
-                        context,
-                        settings_version,
-                        hold,
-                        None,
-                        None,
-                    )
-                };
-                self.apart.run(async move { contained(0, plan) }).await
-            } else {
-                Planned::new(
-                    statement,
-                    (given, variables.as_deref()),
-                    FunctionContext { catalog: &catalog, session: &view },
-                    settings_version,
-                    hold,
-                    Some(&self.shared.plans),
-                    None,
-                )
-            };
+            let catalog = self.catalog();
+            let result = self.plan_once(request).await;
+
             // Another node may have created an object a moment ago. The previous release also acknowledges a changed
             // table while other nodes still have it as locked.
             let may_be_stale = match &result {
@@ -79,14 +62,34 @@ impl Session {
                     continue;
                 }
             }
-
-            let mut planned = result?;
-            if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
-                // Its catalog may be rolled back, and must not pass for the version that it was derived from.
-                planned.catalog_version = 0;
-            }
-            return Ok(Arc::new(planned));
+            return result;
         }
+    }
+
+    /// The same without looking for a newer catalog.
+    pub(super) async fn plan_once(&mut self, request: &PlanRequest) -> Result<Arc<Planned>, SqlError> {
+        let (catalog, view) = (self.catalog(), self.view());
+        let settings_version = self.settings.version();
+        let hold = self.memory.nothing();
+
+        let mut planned = if Shortcut::PlanningThread.is_taken_if(is_large(&request.statement)) {
+            let (request, apart) = (request.clone(), self.apart.clone());
+            let plan = move || {
+                let _entered = interrupt::enter(&apart.work(interrupt::current()));
+                let context = FunctionContext { catalog: &catalog, session: &view };
+                Planned::new(&request, context, settings_version, hold, None, None)
+            };
+            self.apart.run(async move { contained(0, plan) }).await?
+        } else {
+            let context = FunctionContext { catalog: &catalog, session: &view };
+            Planned::new(request, context, settings_version, hold, Some(&self.shared.plans), None)?
+        };
+
+        if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {
+            // Its catalog may be rolled back, and must not pass for the version that it was derived from.
+            planned.catalog_version = 0;
+        }
+        Ok(Arc::new(planned))
     }
 
     /// Plans a statement that does not run yet. As in PostgreSQL, it needs only USAGE on its schemas until it does.
@@ -94,8 +97,9 @@ impl Session {
         &mut self,
         statement: &Statement,
         given: &[Option<PgType>],
+        purpose: Purpose,
     ) -> Result<Arc<Planned>, SqlError> {
-        let denied = match self.plan(statement, given).await {
+        let denied = match self.plan_request(&self.request(statement, given, purpose)).await {
             Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => error,
             planned => return planned,
         };
@@ -123,6 +127,22 @@ impl Session {
         loop {
             let planned = self.plan(statement, given).await?;
             if !self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
+                return Ok(planned);
+            }
+        }
+    }
+
+    /// The plan for EXECUTE or EXPLAIN. Those describe their own results, so the columns may have changed.
+    pub(super) async fn plan_to_execute(
+        &mut self,
+        prepared: &Prepared,
+        params: &[Datum],
+    ) -> Result<Arc<Planned>, SqlError> {
+        loop {
+            let planned = self.prepared_plan(prepared, false).await?;
+            let planned = custom_plans::for_values(self, planned, params).await?;
+            if !self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
+                prepared.count_execution(&planned);
                 return Ok(planned);
             }
         }
@@ -156,7 +176,7 @@ impl Session {
             if !statement.ends_transaction() {
                 self.adopt_catalog()?;
             }
-            let planned = self.plan_to_prepare(statement, given).await?;
+            let planned = self.plan_to_prepare(statement, given, Purpose::Prepared).await?;
 
             let version = self.catalog().version;
             let blocks =
@@ -177,8 +197,22 @@ impl Session {
         }
     }
 
+    /// The plan for a client's execution of a statement.
+    pub(super) async fn current_plan(
+        &mut self,
+        prepared: &Prepared,
+        params: &[Datum],
+    ) -> Result<Arc<Planned>, SqlError> {
+        let planned = self.prepared_plan(prepared, true).await?;
+        if planned.outline.is_none() {
+            return Ok(planned);
+        }
+        let reread = prepared.reread(params, || self.view())?;
+        custom_plans::for_values(self, planned, reread.as_deref().unwrap_or(params)).await
+    }
+
     /// The prepared plan, made anew if the catalog, the statistics or the settings have moved.
-    pub(super) async fn current_plan(&mut self, prepared: &Arc<Prepared>) -> Result<Arc<Planned>, SqlError> {
+    async fn prepared_plan(&mut self, prepared: &Prepared, keeps_columns: bool) -> Result<Arc<Planned>, SqlError> {
         let planned = prepared.planned.load();
         let handle = self.handle().await?;
         let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
@@ -192,9 +226,14 @@ impl Session {
             return Ok(arc_swap::Guard::into_inner(planned));
         }
         drop(planned);
-        let new = Box::pin(self.plan(&prepared.statement, &prepared.given)).await?;
-        prepared.check_result(&new)?;
-        prepared.planned.store(new.clone());
+
+        let request = Box::new(self.request(&prepared.statement, &prepared.given, Purpose::Prepared));
+        let new = Box::pin(self.plan_request(&request)).await?;
+        match prepared.check_result(&new) {
+            Ok(()) => prepared.planned.store(new.clone()),
+            Err(error) if keeps_columns => return Err(error),
+            Err(_) => {}
+        }
         Ok(new)
     }
 }

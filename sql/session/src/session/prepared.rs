@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
+use sql_context::activity::PlanCounts;
 use sql_context::{Column, SessionView};
 use sql_error::SqlError;
 use sql_parser::dml::Preparable;
@@ -26,8 +27,9 @@ pub struct Prepared {
     pub statement: Statement,
     /// The parameters' types as later plans are given them: values come as these, whatever a plan would infer by then.
     pub(crate) given: Vec<Option<PgType>>,
-    /// The newest plan.
+    /// The newest plan, or the outline of its plans.
     pub(crate) planned: ArcSwap<Planned>,
+    pub(crate) plans: Arc<PlanCounts>,
     /// Whether the client may rely on `columns`.
     is_described: AtomicBool,
 }
@@ -40,8 +42,15 @@ impl Prepared {
             statement,
             given: planned.params.iter().copied().map(Some).collect(),
             planned: ArcSwap::new(planned),
+            plans: Arc::default(),
             is_described: AtomicBool::new(true),
         }
+    }
+
+    /// Counts an execution for `pg_prepared_statements`.
+    pub(crate) fn count_execution(&self, planned: &Planned) {
+        let counter = if planned.substituted.is_some() { &self.plans.custom } else { &self.plans.generic };
+        counter.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Lets a new plan have other columns. For the simple protocol, which describes the rows of the result.

@@ -62,7 +62,7 @@ impl Entry {
         let shown = PreparedStatement {
             params: self.prepared.params.clone(),
             prepared_micros: self.prepared_micros,
-            plans: Arc::default(),
+            plans: self.prepared.plans.clone(),
             is_from_sql: self.prepared.statement.verb() == "PREPARE",
             sql: self.prepared.statement.sql.clone(),
         };

@@ -20,7 +20,7 @@ use sql_types::{Datum, PgType, Type};
 use txn::Transaction;
 
 use super::Session;
-use super::plan::{Plan, Planned};
+use super::plan::{Plan, Planned, Purpose};
 use super::settings::Entered;
 use crate::shared::Shared;
 
@@ -169,7 +169,7 @@ impl Host for SchemaHost<'_> {
             let planned = match self.source.take_if(|planned| planned.source.is_some()) {
                 Some(planned) => planned,
                 None if with_data => self.session.plan(query, &given).await?,
-                None => self.session.plan_to_prepare(query, &given).await?,
+                None => self.session.plan_to_prepare(query, &given, Purpose::Generic).await?,
             };
             self.session.use_planned(&planned).await?;
 

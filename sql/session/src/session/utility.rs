@@ -29,7 +29,7 @@ use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr};
 
 use super::conflict::of_whole_transaction;
-use super::plan::is_missing;
+use super::plan::{Purpose, is_missing};
 use super::row_limit::RowLimit;
 use super::{Outcome, Prepared, Session};
 
@@ -226,7 +226,7 @@ impl Session {
             .map(|ty| find_type(&catalog, &view, ty).map(|ty| Some(ty.declared())))
             .collect::<Result<Vec<_>, _>>()?;
 
-        let planned = self.plan_to_prepare(&inner, &given).await?;
+        let planned = self.plan_to_prepare(&inner, &given, Purpose::Prepared).await?;
         if self.open.explicit && self.open.as_of.is_none() {
             self.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
         }
@@ -308,10 +308,23 @@ impl Session {
         Ok(values)
     }
 
+    /// The rows of a query that is part of the statement in hand.
+    pub(crate) async fn query_rows(
+        &mut self,
+        statement: &Statement,
+    ) -> Result<(Arc<[Column]>, sql_execute::RowStream), SqlError> {
+        self.handle().await?;
+        let planned = self.plan_to_run(statement, &[]).await?;
+        self.use_planned(&planned).await?;
+        match self.run(&planned, statement, &Arc::from([])).await? {
+            Outcome::Rows { columns, rows, .. } => Ok((columns, rows)),
+            _ => Err(SqlError::unsupported("a statement that returns no rows in this place")),
+        }
+    }
+
     /// Executes a prepared statement as part of the one in hand.
     async fn run_nested(&mut self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Result<Outcome, SqlError> {
-        self.handle().await?;
-        let planned = self.plan_to_run(&prepared.statement, &prepared.given).await?;
+        let planned = self.plan_to_execute(prepared, &params).await?;
         self.use_planned(&planned).await?;
 
         // The rows may stream from a portal while later statements run.

@@ -91,7 +91,7 @@ pub struct PartitionKey {
     /// The partitioned table.
     pub table: Arc<Table>,
     /// The bounds of its partitions.
-    pub map: PartitionMap,
+    pub map: Arc<PartitionMap>,
     /// The positions of the key's columns in the partitioned table.
     pub positions: Vec<usize>,
     /// The virtual columns among them.

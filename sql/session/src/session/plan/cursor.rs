@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{ColumnId, Membership, Node, Rel};
+use sql_bind::tree::{ColumnId, Node, Rel};
 use sql_bind::{Binder, Query, normalize};
 use sql_context::Column;
 use sql_error::{SqlError, code};
@@ -33,7 +33,7 @@ impl CursorPlan {
             check_may_lock(options)?;
         }
         let outputs = binder.resolve_outputs(outputs)?;
-        let (columns, (targets, keys)) = (binder.describe(&outputs), targets_of(&rel));
+        let (columns, (targets, keys)) = (binder.describe(&outputs), targets_of(&rel, binder));
         let outputs = outputs.into_iter().map(|output| output.expr).chain(keys.into_iter().map(|id| binder.column(id)));
         let outputs = outputs.collect();
         let query = QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns));
@@ -56,9 +56,16 @@ fn check_may_lock(options: CursorOptions) -> Result<(), SqlError> {
 }
 
 /// The tables that a query locks, or the one that it reads row for row; and the columns of their keys.
-fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
-    while let Node::Filter(_) | Node::Barrier | Node::Map(_) | Node::Sort(..) | Node::Limit(..) = rel.node {
-        rel = &rel.inputs[0];
+fn targets_of(mut rel: &Rel, binder: &Binder<'_>) -> (CursorTargets, Vec<ColumnId>) {
+    loop {
+        if let Some((hierarchy, locator)) = binder.hierarchy_at(rel) {
+            let tables = vec![(hierarchy.root.clone(), Some(hierarchy))];
+            return (CursorTargets { tables, ..CursorTargets::default() }, locator);
+        }
+        match rel.node {
+            Node::Filter(_) | Node::Barrier | Node::Map(_) | Node::Sort(..) | Node::Limit(..) => rel = &rel.inputs[0],
+            _ => break,
+        }
     }
     match &rel.node {
         Node::Lock(locked, _) => (
@@ -73,19 +80,6 @@ fn targets_of(mut rel: &Rel) -> (CursorTargets, Vec<ColumnId>) {
             CursorTargets { tables: vec![(scan.table.clone(), None)], are_locked: false, is_portal: false },
             scan.table.primary_positions.iter().map(|position| scan.first + position).collect(),
         ),
-        Node::SetOperation(set)
-            if let [Rel { node: Node::Scan(scan), .. }] = &rel.inputs[0].inputs[..]
-                && matches!(rel.inputs[0].node, Node::Map(_))
-                && let Some(Membership { hierarchy, .. }) = scan.membership.as_deref() =>
-        {
-            (
-                CursorTargets {
-                    tables: vec![(hierarchy.root.clone(), Some(hierarchy.clone()))],
-                    ..CursorTargets::default()
-                },
-                set.columns[hierarchy.root.visible_positions.len()..].to_vec(),
-            )
-        }
         _ => Default::default(),
     }
 }

@@ -18,10 +18,9 @@ pub(super) fn key(session: &SessionBase, statement: &Statement, planned: &Planne
         return None;
     }
 
-    // The same text can name different tables, depending on the search path.
     let query_id = match keeps_constants(statement) {
         true => query_id(statement.fingerprint, redacted_statement(statement).as_bytes()),
-        false => planned.tables.iter().fold(statement.fingerprint, |id, table| query_id(id, &table.to_le_bytes())),
+        false => planned.query_id,
     };
     Some(StatementKey { query_id, user_id: session.user().id, database_id: session.database_id, is_top_level: true })
 }

@@ -18,7 +18,8 @@ use sql_types::{Datum, PgType};
 use txn::{CommitOutcome, Cost, RegionTrace, Transaction};
 
 use super::create_as;
-use crate::session::{Outcome, RowsTag, Session};
+use crate::session::plan::{Planned, Purpose};
+use crate::session::{Outcome, Prepared, RowsTag, Session};
 use crate::shared::Shared;
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
@@ -102,9 +103,9 @@ impl Session {
         }
 
         let begun = self.shared.database.now()?;
-        let planned = self.plan_to_run(&statement, &given).await?;
+        let planned = Box::pin(self.explained_plan(explain, &statement, &given, &params)).await?;
         if options.logical {
-            return Ok(outcome(options, Box::pin(self.logical_plan(statement, given)).await?));
+            return Ok(outcome(options, Box::pin(self.logical_plan(&statement, &given, &planned, params)).await?));
         }
         let settings = listed_settings(options, &self.settings.base().settings);
         let summary = vec![("Planning Time", Property::Time(self.since(begun)))];
@@ -167,6 +168,24 @@ impl Session {
                 (prepared.statement.clone(), prepared.given.clone(), params.into())
             }
         })
+    }
+
+    /// The plan that the explained statement would run with.
+    async fn explained_plan(
+        &mut self,
+        explain: &Explain,
+        statement: &Statement,
+        given: &[Option<PgType>],
+        params: &[Datum],
+    ) -> Result<Arc<Planned>, SqlError> {
+        let prepared = match &explain.statement {
+            Explained::Execute(execute) => self.prepared(&sql_bind::normalize(&execute.name))?,
+            Explained::Statement(_) => {
+                let planned = self.plan_request(&self.request(statement, given, Purpose::Prepared)).await?;
+                Arc::new(Prepared::new(statement.clone(), planned))
+            }
+        };
+        self.plan_to_execute(&prepared, params).await
     }
 
     /// The time since a reading of the clock; none if the clock no longer answers.

@@ -1,0 +1,78 @@
+//! The inputs of planning, apart from the catalog and the session.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use shortcuts::Shortcut;
+use sql_bind::{ParamValues, Variables};
+use sql_context::SessionView;
+use sql_parser::{CursorStatement, Statement, StatementKind};
+use sql_types::{Datum, PgType};
+use sqlparser::ast;
+
+/// A statement to plan.
+#[derive(Clone)]
+pub(crate) struct PlanRequest {
+    pub statement: Statement,
+    /// The parameter types that the client has fixed.
+    pub given: Vec<Option<PgType>>,
+    /// The variables in scope, within a routine.
+    pub variables: Option<Arc<Variables>>,
+    pub purpose: Purpose,
+}
+
+/// The executions that a plan is for.
+#[derive(Clone)]
+pub(crate) enum Purpose {
+    /// One with any values, as part of a utility statement.
+    Generic,
+    /// All executions of a statement that a client or a routine has written. The plan may be only an outline.
+    Prepared,
+    /// Those with such values. The numbered parameters become constants.
+    Values(Arc<[Datum]>, BTreeSet<usize>),
+}
+
+/// The setting `plan_cache_mode`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PlanCacheMode {
+    Auto,
+    Generic,
+    Custom,
+}
+
+impl PlanCacheMode {
+    pub fn of(session: &SessionView) -> Self {
+        match session.settings.changed("plan_cache_mode") {
+            Some("force_generic_plan") => PlanCacheMode::Generic,
+            Some("force_custom_plan") => PlanCacheMode::Custom,
+            _ if Shortcut::CustomPlans.is_enabled() => PlanCacheMode::Auto,
+            _ => PlanCacheMode::Generic,
+        }
+    }
+}
+
+impl PlanRequest {
+    /// What its binder may know of the values.
+    pub(super) fn values(&self, session: &SessionView) -> ParamValues<'_> {
+        let has_plan = matches!(
+            **self.statement.kind,
+            StatementKind::Sql(ast::Statement::Query(_))
+                | StatementKind::Dml(_)
+                | StatementKind::Cursor(CursorStatement::Declare { .. })
+                | StatementKind::Explain(_)
+        ) && self.statement.historical_source().is_none();
+
+        match &self.purpose {
+            Purpose::Values(values, substituted) => ParamValues::Known { values, substituted },
+            Purpose::Prepared if has_plan && PlanCacheMode::of(session) != PlanCacheMode::Generic => {
+                ParamValues::Awaited
+            }
+            Purpose::Prepared | Purpose::Generic => ParamValues::Any,
+        }
+    }
+
+    /// Whether its text identifies it among the statements of all sessions.
+    pub(super) fn is_shareable(&self) -> bool {
+        matches!(self.purpose, Purpose::Prepared) && self.given.is_empty() && self.variables.is_none()
+    }
+}
