@@ -4,6 +4,7 @@ mod batch_size;
 mod gather;
 mod hash_join;
 mod key_filter;
+mod semi_join;
 mod spill;
 mod streams;
 
@@ -11,6 +12,7 @@ pub(crate) use batch_size::with_fitted_batches;
 pub(crate) use gather::Threads;
 pub(crate) use hash_join::SpillingJoinExec;
 pub(crate) use key_filter::KeyFilter;
+pub(crate) use semi_join::with_early_exit;
 pub(crate) use streams::Plan;
 
 use std::fmt;
@@ -30,6 +32,9 @@ use crate::spill::{SpillSpace, file_error};
 /// What a sort reserves before its first row, for merging what it may put on disk. DataFusion's ten megabytes would be most of what is
 /// left for small sorts beside large ones.
 const SORT_BYTES_MIN: usize = 2 << 20;
+
+/// The memory that a row takes in a join's hash table.
+const ENTRY_BYTES: usize = 40;
 
 /// DataFusion, as the sessions of a node share it.
 pub(crate) struct Engine {

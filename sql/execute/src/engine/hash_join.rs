@@ -30,13 +30,11 @@ use sql_context::interrupt;
 
 use super::batch_size::{fitted, peek_row_bytes, row_bytes};
 use super::key_filter::{KeyFilter, KeySet};
+use super::semi_join::with_early_exit;
 use super::streams::{Batches, Plan, Slot, slots_plan, stream_plan};
-use super::to_datafusion;
+use super::{ENTRY_BYTES, to_datafusion};
 use crate::columns::batch_bytes;
 use crate::spill::{SpillSpace, UNSPILLED_BYTES};
-
-/// The memory that a row takes in DataFusion's hash table, at most.
-const ENTRY_BYTES: usize = 40;
 
 /// The output of each partition, once one of them has read the build side. Each takes its own.
 type Outputs = Option<Result<Vec<Option<Batches>>, Arc<DataFusionError>>>;
@@ -115,7 +113,7 @@ fn probe(join: &HashJoinExec, build: RecordBatch, context: &Arc<TaskContext>) ->
     let slots =
         Vec::from_iter((0..right.properties().partitioning.partition_count()).map(|_| Slot::new(right.schema())));
     let build = stream_plan(build.schema(), stream::iter([Ok(build)]).boxed())?;
-    let join = Arc::new(with_inputs(join, vec![build, slots_plan(right.schema(), &slots)?])?);
+    let join = with_early_exit(Arc::new(with_inputs(join, vec![build, slots_plan(right.schema(), &slots)?])?))?;
     let output = |(partition, slot): (usize, Arc<Slot>)| {
         let (join, right, context) = (join.clone(), right.clone(), context.clone());
         let start = async move {

@@ -13,7 +13,6 @@ use datafusion::common::hash_utils::{QualityRandomState, create_hashes};
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExprRef;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use futures::{StreamExt, TryStreamExt, stream};
 use sql_context::interrupt;
@@ -22,7 +21,7 @@ use super::{ENTRY_BYTES, with_inputs};
 use crate::columns::batch_bytes;
 use crate::engine::batch_size::fitted;
 use crate::engine::streams::{Batches, Plan, stream_plan};
-use crate::engine::to_datafusion;
+use crate::engine::{to_datafusion, with_early_exit};
 use crate::spill::{BatchFile, SpillSpace, SpilledBatch};
 
 const PARTITIONS: usize = 32;
@@ -64,10 +63,8 @@ pub(super) async fn join(
         let context = fitted(&context, row_bytes(&pass.left) + row_bytes(&pass.right));
         let inputs = vec![read(&file, pass.left, join.left())?, read(&file, pass.right, join.right())?];
         let join = with_inputs(&join, inputs)?;
-        match pass.hashes_right {
-            true => join.swap_inputs(PartitionMode::CollectLeft)?.execute(0, context),
-            false => join.execute(0, context),
-        }
+        let join = if pass.hashes_right { join.swap_inputs(PartitionMode::CollectLeft)? } else { Arc::new(join) };
+        with_early_exit(join)?.execute(0, context)
     };
     Ok(stream::iter(passes).map(execute).try_flatten().boxed())
 }

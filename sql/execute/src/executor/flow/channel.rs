@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use async_methods::async_methods;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{internal_datafusion_err, internal_err, not_impl_err};
 use datafusion::error::Result;
 use datafusion::execution::TaskContext;
@@ -15,8 +16,8 @@ use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::prelude::SessionConfig;
 use datafusion_distributed::{
     ChannelResolver, CoordinatorToWorkerMsg, DistributedCodec, DistributedExt, DistributedTaskContext,
-    ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse, MaybeEncoded, SetPlanRequest, WorkerChannel,
-    WorkerToCoordinatorMsg,
+    ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse, MaybeEncoded, NetworkBoundaryExt, SetPlanRequest,
+    WorkerChannel, WorkerToCoordinatorMsg,
 };
 use datafusion_proto::bytes::physical_plan_from_bytes_with_extension_codec;
 use futures::future::BoxFuture;
@@ -28,7 +29,7 @@ use url::Url;
 
 use super::exchange::receive;
 use super::operators::Codec;
-use super::repeatable::with_inline_shuffles;
+use super::repeatable::inline_shuffle;
 use super::shared::{Flow, LEVELS, Request, SetPlan};
 use crate::engine::{self, Plan, to_datafusion};
 use crate::executor::sum;
@@ -52,6 +53,20 @@ impl Flow {
         Arc::new(TaskContext::new(None, String::new(), config, scalars, higher_order, aggregates, windows, runtime))
     }
 
+    /// Gives the uppermost stage of a plan the operators that cannot be sent to other nodes.
+    pub fn localize(&self, plan: Plan) -> Result<Plan> {
+        let replace = |operator: Plan| {
+            if operator.is_network_boundary() {
+                return Ok(Transformed::new(operator, false, TreeNodeRecursion::Jump));
+            }
+            let local = engine::with_early_exit(operator.clone())?;
+            let local = if self.pool.is_deterministic() { inline_shuffle(local) } else { local };
+            let is_replaced = !Arc::ptr_eq(&local, &operator);
+            Ok(Transformed::new_transformed(local, is_replaced))
+        };
+        Ok(plan.transform_down(replace)?.data)
+    }
+
     /// Takes in this node's task of a stage that has so many.
     pub fn set_plan(self: &Arc<Self>, stage: u64, task_count: usize, plan: MaybeEncoded<Plan>) -> Result<()> {
         let Some(task_index) = self.spec.nodes[..task_count].iter().position(|node| *node == self.node()) else {
@@ -64,7 +79,7 @@ impl Flow {
             MaybeEncoded::Decoded(plan) => plan,
             MaybeEncoded::Encoded(plan) => physical_plan_from_bytes_with_extension_codec(&plan, &context, &codec)?,
         };
-        let plan = if self.pool.is_deterministic() { with_inline_shuffles(plan)? } else { plan };
+        let plan = self.localize(plan)?;
         // All partitions share the one stream to the gateway.
         let is_merged = self.spec.is_single_stage && task_index > 0;
         let plan = if is_merged { Arc::new(CoalescePartitionsExec::new(plan)) } else { plan };

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::RecordBatch;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::metrics::Time;
@@ -14,23 +14,18 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream_partitioned,
 };
-use datafusion_distributed::NetworkBoundaryExt;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, TryFutureExt, TryStreamExt, stream};
 
 use super::operators::ExprVisitor;
 use crate::engine::Plan;
 
-/// The same plan, with shuffles in its uppermost stage that start no task.
-pub(super) fn with_inline_shuffles(plan: Plan) -> Result<Plan> {
-    let plan = plan.transform_down(|operator| {
-        Ok(match operator.downcast_ref::<RepartitionExec>() {
-            Some(shuffle) => Transformed::yes(InlineShuffleExec::over(shuffle.input(), shuffle.properties())),
-            None if operator.is_network_boundary() => Transformed::new(operator, false, TreeNodeRecursion::Jump),
-            None => Transformed::no(operator),
-        })
-    });
-    Ok(plan?.data)
+/// Replaces an operator with one that starts no task, if it is a shuffle.
+pub(super) fn inline_shuffle(operator: Plan) -> Plan {
+    match operator.downcast_ref::<RepartitionExec>() {
+        Some(shuffle) => InlineShuffleExec::over(shuffle.input(), shuffle.properties()),
+        None => operator,
+    }
 }
 
 /// The batches of each partition.

@@ -18,7 +18,6 @@ use datafusion_distributed::{
 
 use super::channel::url_of;
 use super::operators::ContainedExec;
-use super::repeatable::with_inline_shuffles;
 use super::shared::Flow;
 use super::spec::FlowSpec;
 use crate::engine::{self, Plan};
@@ -79,10 +78,8 @@ impl Stages {
 }
 
 /// Starts a plan from the flow of its gateway. REQUIRES: the other flows are set up, and this runs on the flow's threads.
-pub(super) fn start(flow: &Arc<Flow>, mut plan: Plan) -> Result<SendableRecordBatchStream> {
-    if flow.pool.is_deterministic() {
-        plan = with_inline_shuffles(plan)?;
-    }
+pub(super) fn start(flow: &Arc<Flow>, plan: Plan) -> Result<SendableRecordBatchStream> {
+    let mut plan = flow.localize(plan)?;
     if flow.spec.node_count() > 1 {
         plan = Arc::new(DistributedExec::new(plan));
     }
