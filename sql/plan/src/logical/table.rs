@@ -1,7 +1,6 @@
 //! Tables as DataFusion table providers.
 //!
-//! The optimizer pushes filters, a projection and a limit into a table when the statement is prepared. Which ranges hold its rows
-//! depends on parameters and leases, so the executor attaches the partitions each time that it distributes the scan.
+//! The optimizer pushes filters, a projection and a limit into a table. Our own physical planner decides how to read it.
 
 use std::sync::Arc;
 
@@ -21,7 +20,6 @@ use super::context::field;
 pub struct StoredTable {
     pub(super) scan: Scan,
     schema: SchemaRef,
-    partitions: Option<Arc<dyn ExecutionPlan>>,
 }
 
 impl StoredTable {
@@ -33,12 +31,7 @@ impl StoredTable {
             .iter()
             .zip(scan.first..)
             .map(|(column, id)| field(&column.name, id, &column.full_type()));
-        StoredTable { schema: Arc::new(Schema::new(Vec::from_iter(fields))), scan, partitions: None }
-    }
-
-    /// A provider that can be executed. `partitions` reads the table's ranges, and applies what the optimizer pushed into the scan.
-    pub fn partitioned(scan: Scan, partitions: Arc<dyn ExecutionPlan>) -> Self {
-        StoredTable { scan, schema: partitions.schema(), partitions: Some(partitions) }
+        StoredTable { schema: Arc::new(Schema::new(Vec::from_iter(fields))), scan }
     }
 }
 
@@ -54,16 +47,12 @@ impl TableProvider for StoredTable {
 
     /// A scan evaluates whichever conditions its index does not guarantee.
     fn supports_filters_pushdown(&self, filters: &[&LogicalExpr]) -> Result<Vec<TableProviderFilterPushDown>> {
-        let support = match self.partitions {
-            None => TableProviderFilterPushDown::Exact,
-            Some(_) => TableProviderFilterPushDown::Unsupported,
-        };
-        Ok(vec![support; filters.len()])
+        Ok(vec![TableProviderFilterPushDown::Exact; filters.len()])
     }
 
     /// All are inexact: DataFusion would answer `count(*)` from exact statistics.
     fn statistics(&self) -> Option<Statistics> {
-        let table = self.scan.statistics.as_ref().filter(|_| self.partitions.is_none())?;
+        let table = self.scan.statistics.as_ref()?;
         let estimate = |count: Option<f64>| count.map_or(Precision::Absent, |count| Precision::Inexact(count as usize));
         let columns = self.scan.table.columns.iter().map(|column| table.column(column));
 
@@ -83,13 +72,10 @@ impl TableProvider for StoredTable {
     async fn scan(
         &self,
         _: &dyn Session,
-        projection: Option<&Vec<usize>>,
+        _: Option<&Vec<usize>>,
         _: &[LogicalExpr],
         _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        match (&self.partitions, projection) {
-            (Some(partitions), None) => Ok(partitions.clone()),
-            _ => internal_err!("a table must be optimized and then partitioned before it is scanned"),
-        }
+        internal_err!("DataFusion does not plan table scans")
     }
 }
