@@ -72,6 +72,10 @@ fn joins_and_aggregates_over_two_nodes_give_what_one_does() {
             "SELECT count(*) FROM u WHERE EXISTS (SELECT FROM t WHERE u.t_id = t.id + 0)",
             "SELECT count(*) FROM t WHERE NOT EXISTS (SELECT FROM u WHERE u.t_id = t.id + 0)",
             "SELECT count(*) FROM u WHERE NOT EXISTS (SELECT FROM t WHERE u.t_id = t.id + 0)",
+            // Both sides repeat their keys.
+            "SELECT count(*), sum(id) FROM t WHERE EXISTS (SELECT FROM u WHERE u.n = t.n AND u.t_id > t.k)",
+            "SELECT count(*), sum(id) FROM u WHERE NOT EXISTS (SELECT FROM t WHERE u.n = t.n AND u.id > t.k)",
+            "SELECT s, bool_and(k < 49), bool_or(k > 48) FROM t GROUP BY 1 ORDER BY 1",
             "SELECT name, count(*) FROM t JOIN u ON t.id + 0 = u.t_id JOIN small USING (k) GROUP BY 1 ORDER BY 1",
             "SELECT t.id, note FROM t JOIN u ON t.id + 0 = u.t_id ORDER BY t.n DESC, note, t.id LIMIT 9 OFFSET 2",
             "SELECT max(c), count(*) FROM (SELECT id / 1 AS g, count(*) AS c FROM t GROUP BY id, k) AS groups",

@@ -69,6 +69,23 @@ fn windows_set_operations_and_distinct_aggregates_are_vectorized() {
 }
 
 #[test]
+fn semi_and_anti_joins_with_repeated_keys_agree_with_rows() {
+    with_tables(async |session| {
+        for (test, name) in [("EXISTS", "Hash Semi Join"), ("NOT EXISTS", "Hash Anti Join")] {
+            // The smaller table is hashed, whichever side it is on.
+            for (outer, inner) in [("t", "edge"), ("edge", "t"), ("t", "t")] {
+                for residual in ["true", "i.id > o.id", "i.s = o.s AND i.id <> o.id"] {
+                    let subquery = format!("SELECT FROM {inner} i WHERE i.k = o.k AND {residual}");
+                    let query = format!("SELECT count(*), sum(id) FROM {outer} o WHERE {test} ({subquery})");
+                    assert!(explain(session, &query).await.contains(name), "{query}");
+                    assert_engines_agree(session, &query).await;
+                }
+            }
+        }
+    });
+}
+
+#[test]
 fn a_scan_gives_a_hash_join_only_rows_whose_keys_it_has() {
     with_tables(async |session| {
         let query = "(ANALYZE, COSTS OFF, TIMING OFF) SELECT count(*) FROM t JOIN edge USING (k) WHERE edge.id < 0";
