@@ -1,4 +1,4 @@
-//! The typed trees: what the binder makes of a statement, the planner rearranges, and the executor runs.
+//! The typed trees: the output of the binder. The planner lowers the operators, and all stages share the expressions.
 //!
 //! ```text
 //!   Rel   an operator over rows, with its inputs        Scan, Filter, Map, Join, Aggregate, Window, Sort, …
@@ -12,7 +12,6 @@
 //!
 //! Source: CockroachDB's optimizer, for column IDs and outer columns.
 
-mod access;
 mod constraints;
 mod effect;
 mod eval;
@@ -20,19 +19,18 @@ mod expr;
 mod implication;
 mod integers;
 mod key_tests;
+mod pruning;
 mod rel;
 mod subplans;
 
-pub use access::pruning::{KeyTest, Membership, PartitionLevel};
-pub use access::{Access, Bound, Equal, Path, SearchOperator};
 pub use constraints::{Constraints, DomainCheck};
 pub use effect::{Advisory, AdvisoryScope, Effect};
 pub use eval::{EvalContext, Step};
 pub use expr::{Comparison, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits};
+pub use pruning::{KeyTest, Membership, PartitionLevel};
 pub use rel::{
     Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable, Node,
-    Probe, Rel, RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall,
-    WindowFunction,
+    Rel, RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall, WindowFunction,
 };
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use sql_bind::tree;
 use sql_catalog::{Catalog, Table};
 use sql_context::SessionBase;
 use sql_context::activity::Activity;
@@ -34,7 +35,12 @@ pub fn count_committed(stats: &NodeStats, session: &Activity, catalog: &Catalog,
 }
 
 /// Counts starts of a scan, and rows that it read. If it combines several indexes, the rows go to the first.
-pub(crate) fn count_scan(running: &Running, Scan { table, access, .. }: &Scan, scans: u64, mut rows: u64) {
+pub(crate) fn count_scan(
+    running: &Running,
+    Scan { source: tree::Scan { table, .. }, access }: &Scan,
+    scans: u64,
+    mut rows: u64,
+) {
     for path in &access.paths {
         let is_sequential = path.index.is_none() && path.is_whole() && !access.reverse;
         let index = (!is_sequential).then(|| path.index_in(table).id);

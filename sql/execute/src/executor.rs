@@ -42,6 +42,7 @@ mod projection;
 mod query;
 mod reader;
 mod reuse;
+mod runs;
 mod scan;
 mod sequences;
 mod set_operation;

@@ -1,10 +1,10 @@
 //! The planner: from a bound query to one that is executed as it stands, as often as wanted and with any parameters.
 //!
 //! ```text
-//!   bound query ─▶ logical ─▶ optimizer: DataFusion's rules ─▶ rules: unnesting, joins, indexes ─▶ physical
+//!   bound query ─▶ logical: lowering ─▶ optimizer: rules ─▶ physical: indexes, joins, order
 //! ```
 //!
-//! A subquery is planned by itself. An equality with an outer column becomes a [`sql_bind::tree::Probe`], as in a join. A test
+//! A subquery is planned by itself. An equality with an outer column becomes a [`physical::Probe`], as in a join. A test
 //! of existence may become a semi or anti join. Other subqueries stay expressions, whose lookups the executor batches.
 //!
 //! Estimation goes by the statistics of tables, and takes those that have none for equally large. Either may be wrong, so a probe
@@ -15,16 +15,13 @@
 //! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
 
 pub mod arrow_type;
-mod estimate;
 pub mod logical;
 pub mod modes;
 pub mod mutation;
 mod optimizer;
 pub mod physical;
 mod planner;
-mod rules;
 mod write;
 
-pub use estimate::rows_read;
 pub use optimizer::explain_logical;
 pub use physical::{Projection, QueryPlan};

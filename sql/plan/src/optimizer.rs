@@ -6,6 +6,8 @@ mod outer_joins;
 #[cfg(test)]
 mod tests;
 mod trace;
+mod unused_joins;
+mod windows;
 
 use std::sync::{Arc, LazyLock};
 

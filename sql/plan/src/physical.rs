@@ -1,13 +1,25 @@
-//! Builds the executor's tree from an optimized logical plan.
+//! The physical plan, and the planner that makes it from an optimized logical plan.
+//!
+//! ```text
+//!   LogicalPlan ─ memo ─▶ search ─▶ postpone columns ─▶ prune ─▶ index-only scans, batching ─▶ PhysicalPlan
+//! ```
 
+mod access;
 mod batching;
-pub(crate) mod convert;
+mod dependencies;
+mod estimate;
 mod index_only;
+mod memo;
+mod order;
+mod partitions;
 mod plan;
 mod postpone;
+mod properties;
 mod prune;
+mod scan;
+mod search;
 
-pub(crate) use index_only::covering_index;
+pub(crate) use estimate::rows_read;
 pub(crate) use plan::modes::Test;
 pub use plan::modes::{BatchForm, Conditions, Exchange, Location, Modes, When};
 pub use plan::mutation::{
@@ -17,12 +29,22 @@ pub use plan::mutation::{
 pub use plan::projection::Projection;
 pub use plan::query::{PlanId, QueryPlan, SharedCte};
 pub use plan::rules::{Computed, PartitionKey, RowCheck, RulesPlan, TriggersPlan};
-pub use plan::{CtePlan, NodeId, PhysicalNode, PhysicalPlan, Subplans};
-pub use sql_bind::tree::{Access, Bound, Equal, Path, Probe, Scan, SearchOperator, SetOperation};
+pub use plan::{Cost, CtePlan, NodeId, PhysicalNode, PhysicalPlan, Probe, SetOperation, Subplans};
+pub use scan::{Access, Bound, Equal, Path, Scan, SearchOperator};
 
-use sql_bind::tree::{Columns, Expr, Rel};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use shortcuts::Shortcut;
+use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_error::stack::level;
 
 use crate::logical::Context;
+use crate::optimizer::{is_simple, optimize};
+use memo::Group;
+use properties::{Required, row_count};
+use search::Search;
 
 /// How the rows of a query are used.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,21 +55,101 @@ pub(crate) struct Usage {
     pub locks_rows: bool,
 }
 
-/// Decides where columns are computed, which scans read only an index, and what may run in batches.
-pub(crate) fn build(rel: &mut Rel, outputs: &mut [Expr], usage: Usage, context: &Context) {
-    postpone::postpone_columns(rel, outputs);
-    prune(rel, outputs);
-    if batching::isolate_subqueries(rel, outputs, context) {
-        prune(rel, outputs);
-    }
-
-    index_only::mark(rel, usage.locks_rows);
-    batching::mark(rel, usage.needs_one_row.then_some(1));
+/// Plans a statement's query, and each of its subqueries and materialized WITH queries once.
+pub(crate) struct Planner {
+    context: Arc<Context>,
+    subplans: RefCell<Subplans>,
+    ctes: RefCell<BTreeMap<usize, Arc<CtePlan>>>,
+    last_node: Cell<usize>,
 }
 
-/// Removes unused columns, and sets [`Rel::columns`].
-pub(crate) fn prune(rel: &mut Rel, outputs: &[Expr]) {
-    let mut needed = Columns::new();
-    outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
-    prune::prune(rel, &needed);
+impl Planner {
+    pub fn new(context: Arc<Context>) -> Planner {
+        Planner { context, subplans: RefCell::default(), ctes: RefCell::default(), last_node: Cell::new(0) }
+    }
+
+    /// Plans the statement's own query. Returns its root, its outputs and the plans of its subqueries.
+    pub fn plan(self, rel: Rel, mut outputs: Vec<Expr>, usage: Usage) -> (PhysicalPlan, Vec<Expr>, Subplans) {
+        let memo = match is_simple(&rel, &outputs) && Shortcut::OptimizerBypass.is_taken() {
+            true => Group::of_simple(rel),
+            false => self.optimize(rel, &mut outputs),
+        };
+        (self.implement(&memo, &mut outputs, usage), outputs, self.subplans.into_inner())
+    }
+
+    fn subplan(&self, subquery: &Subquery) -> Arc<PhysicalPlan> {
+        if let Some(planned) = self.subplans.borrow().get(&subquery.id) {
+            return planned.clone();
+        }
+
+        let needs_one_row = subquery.kind == SubqueryKind::Exists;
+        let usage = Usage { needs_one_row, locks_rows: false };
+        let planned = Arc::new(self.plan_nested(subquery.rel.clone(), &subquery.columns, usage));
+        self.subplans.borrow_mut().insert(subquery.id, planned.clone());
+        planned
+    }
+
+    fn cte(&self, cte: &Cte) -> Arc<CtePlan> {
+        if let Some(planned) = self.ctes.borrow().get(&cte.id) {
+            return planned.clone();
+        }
+
+        let Cte { id, name, rel, columns, outer, traits, .. } = cte.clone();
+        let root = self.plan_nested(rel, &columns, Usage::default());
+        let planned = Arc::new(CtePlan { id, name, root, columns, outer, traits });
+        self.ctes.borrow_mut().insert(id, planned.clone());
+        planned
+    }
+
+    fn plan_nested(&self, rel: Rel, selected: &[ColumnId], usage: Usage) -> PhysicalPlan {
+        let mut outputs = selected.iter().map(|id| Expr::column(*id, self.context.ty(*id))).collect();
+        let memo = level(|| self.optimize(rel, &mut outputs));
+        level(|| self.implement(&memo, &mut outputs, usage))
+    }
+
+    fn optimize(&self, rel: Rel, outputs: &mut Vec<Expr>) -> Group {
+        let memo = optimize(&self.context, rel, std::mem::take(outputs)).and_then(|(plan, optimized)| {
+            *outputs = optimized;
+            Group::of_plan(&self.context, plan)
+        });
+        memo.expect("a bound query can be optimized")
+    }
+
+    fn implement(&self, memo: &Group, outputs: &mut [Expr], usage: Usage) -> PhysicalPlan {
+        let wanted = Vec::from_iter(usage.needs_one_row.then(|| row_count(1)));
+        let mut root =
+            Search::new(self, memo, outputs, usage).plan(memo, Required { wanted, ..Required::default() }).plan;
+
+        postpone::postpone_columns(&mut root, outputs);
+        prune::prune_columns(&mut root, outputs);
+        root.walk(&mut |plan| plan.node.for_each_expr(|expr| self.plan_subqueries(expr)));
+        outputs.iter().for_each(|output| self.plan_subqueries(output));
+
+        let subplans = self.subplans.borrow();
+        if batching::isolate_subqueries(&mut root, outputs, &subplans, &self.context) {
+            prune::prune_columns(&mut root, outputs);
+        }
+        index_only::mark(&mut root, usage.locks_rows);
+        batching::mark(&mut root, usage.needs_one_row.then_some(1), &subplans);
+        self.number(&mut root);
+        root
+    }
+
+    fn plan_subqueries(&self, expr: &Expr) {
+        if expr.traits.has(Traits::SUBQUERY) {
+            expr.walk(&mut |part| {
+                if let Op::Subquery(subquery) = &part.op {
+                    self.subplan(subquery);
+                }
+            });
+        }
+    }
+
+    /// Assigns node IDs. Estimates below one row matter only to the search.
+    fn number(&self, plan: &mut PhysicalPlan) {
+        plan.inputs.iter_mut().for_each(|input| level(|| self.number(input)));
+        self.last_node.set(self.last_node.get() + 1);
+        plan.id = NodeId(self.last_node.get());
+        plan.rows = plan.rows.max(1.0);
+    }
 }

@@ -19,7 +19,7 @@ use super::lock::{LockMode, Lockable};
 use super::names::undefined_table;
 use super::scope::{Item, only_column, visible};
 use super::{Binder, Clause, Output, Result, fail, name_parts, normalize};
-use crate::tree::{Access, ColumnId, Comparison, Effect, Expr, JoinKind, Node, Op, Rel, Scan};
+use crate::tree::{ColumnId, Comparison, Effect, Expr, JoinKind, Node, Op, Rel, Scan};
 
 impl Binder<'_> {
     /// Binds a FROM list, and makes what it names known in the scope at hand.
@@ -57,15 +57,8 @@ impl Binder<'_> {
         let virtual_columns = self.virtual_columns(table, &item)?;
         let generated_region = self.generated_region(table, &item, first)?.map(Arc::new);
         let statistics = self.context.catalog.statistics.of(table).filter(|statistics| statistics.rows > 0);
-        let scan = Scan {
-            table: table.clone(),
-            first,
-            statistics,
-            access: Access::default(),
-            virtual_columns,
-            generated_region,
-            membership: None,
-        };
+        let scan =
+            Scan { table: table.clone(), first, statistics, virtual_columns, generated_region, membership: None };
         Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
     }
 

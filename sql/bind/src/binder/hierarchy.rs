@@ -156,7 +156,7 @@ impl Binder<'_> {
                 branch.map(columns.into_iter().zip(sources.iter().map(|id| self.column(*id))).collect())
             }
             _ => {
-                let union = SetOperation { kind: SetKind::Union, all: true, columns, sources, merge_order: Vec::new() };
+                let union = SetOperation { kind: SetKind::Union, all: true, columns, sources };
                 Rel::new(Node::SetOperation(Box::new(union)), inputs)
             }
         };

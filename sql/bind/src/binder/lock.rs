@@ -16,7 +16,6 @@ use std::sync::Arc;
 use sql_catalog::{Hierarchy, Table};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, LockType, NonBlock, SetExpr};
 
 use super::scope::Item;
@@ -241,12 +240,9 @@ impl Binder<'_> {
                 Err(SqlError::unsupported("SKIP LOCKED of a view or a subquery that has WITH TIES"))
             }
             _ if !locks.written.is_empty() && may_write(&rel, outputs) => Ok(self.lock_around(rel, outputs, &tables)),
-            Node::Limit(..) if skips => {
-                let one_at_a_time = vec![Expr::constant(Datum::Int8(1), PgType::Int8)];
-                Ok(rel.inputs.remove(0).then(Node::Lock(tables, one_at_a_time)).then(rel.node))
-            }
+            Node::Limit(..) if skips => Ok(rel.inputs.remove(0).then(Node::Lock(tables, true)).then(rel.node)),
             node if matches!(node, Node::Limit(..)) || !locks.written.is_empty() => {
-                Ok(rel.then(Node::Lock(tables, Vec::new())))
+                Ok(rel.then(Node::Lock(tables, false)))
             }
             _ => {
                 locks.result.pulled_up = tables;
@@ -261,11 +257,10 @@ impl Binder<'_> {
         let computed = is_writing_map(&rel).then(|| take_top(&mut rel));
 
         let in_phase = |phase| Vec::from_iter(tables.iter().map(|table| LockedTable { phase, ..table.clone() }));
-        let wanted = Vec::from_iter(limit.as_ref().map(|_| Expr::constant(Datum::Int8(1), PgType::Int8)));
-        let locked = rel.then(Node::Lock(in_phase(LockPhase::Acquire), wanted));
+        let locked = rel.then(Node::Lock(in_phase(LockPhase::Acquire), limit.is_some()));
 
         let rel = self.compute_effects(computed.into_iter().fold(locked, Rel::then), outputs);
-        limit.into_iter().fold(rel.then(Node::Lock(in_phase(LockPhase::Recheck), Vec::new())), Rel::then)
+        limit.into_iter().fold(rel.then(Node::Lock(in_phase(LockPhase::Recheck), false)), Rel::then)
     }
 }
 

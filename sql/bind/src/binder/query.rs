@@ -260,13 +260,7 @@ impl Binder<'_> {
                 }
             }
         }
-        let set = SetOperation {
-            kind,
-            all: all || kind == SetKind::Union,
-            columns: columns.clone(),
-            sources,
-            merge_order: Vec::new(),
-        };
+        let set = SetOperation { kind, all: all || kind == SetKind::Union, columns: columns.clone(), sources };
         let rel = Rel::new(Node::SetOperation(Box::new(set)), inputs);
         Ok(Query { rel: if kind == SetKind::Union && !all { rel.distinct(columns) } else { rel }, outputs })
     }

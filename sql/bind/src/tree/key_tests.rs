@@ -50,7 +50,7 @@ impl Extractor<'_> {
                 Vec::from_iter(self.key(operand).map(|key| KeyTest::In(key, array.clone())))
             }
             (Op::Compare(by), [left, right], _) if are_alike(left.ty.base, right.ty.base) => {
-                let by = if value { *by } else { negated(*by) };
+                let by = if value { *by } else { by.negated() };
                 Vec::from_iter(self.comparison(left, by, right).or_else(|| self.comparison(right, by.swapped(), left)))
             }
             _ => Vec::new(),
@@ -120,15 +120,4 @@ fn are_alike(left: PgType, right: PgType) -> bool {
     left == right
         || (left.is_integer() && right.is_integer())
         || [left, right].iter().all(|ty| matches!(ty, PgType::Text | PgType::Varchar))
-}
-
-fn negated(by: Comparison) -> Comparison {
-    match by {
-        Comparison::Equal => Comparison::NotEqual,
-        Comparison::NotEqual => Comparison::Equal,
-        Comparison::Less => Comparison::GreaterOrEqual,
-        Comparison::LessOrEqual => Comparison::Greater,
-        Comparison::Greater => Comparison::LessOrEqual,
-        Comparison::GreaterOrEqual => Comparison::Less,
-    }
 }

@@ -12,7 +12,7 @@ use sql_error::stack::level;
 use sql_functions::AggregateFunction;
 use sql_parser::FrameExclusion;
 
-use super::{Access, ColumnId, Columns, Expr, Membership, Traits};
+use super::{ColumnId, Columns, Expr, Membership, Traits};
 
 /// An operator and its inputs.
 #[derive(Clone, Debug, Default)]
@@ -21,12 +21,6 @@ pub struct Rel {
     pub node: Node,
     /// What it does that with.
     pub inputs: Vec<Rel>,
-    /// Its columns that are used above it; known once it is planned.
-    pub columns: Vec<ColumnId>,
-    /// Whether DataFusion may execute it; known once it is planned.
-    pub is_vectorized: bool,
-    /// Of an operator that makes index lookups for each row of its first input: the rows in the first batch; 0 for no batching.
-    pub lookahead_rows: usize,
 }
 
 /// What an operator does.
@@ -55,24 +49,21 @@ pub enum Node {
     Barrier,
     /// Adds columns.
     Map(Vec<(ColumnId, Expr)>),
-    /// Each row of the first input with the rows of the second, which may depend on it. The planner moves the conditions into the
-    /// second input, but for a full join.
+    /// Each row of the first input with the rows of the second, which may depend on it.
     Join(JoinKind, Vec<Expr>),
-    /// The right side of a hash join or of a look-up join.
-    Probe(Box<Probe>),
     /// A row for each group.
     Aggregate(Box<Aggregate>),
     /// Its input is sorted by partition and order.
     Window(Box<Window>),
-    /// The keys, and the terms of a sum of how many rows are needed; none for all.
-    Sort(Vec<SortKey>, Vec<Expr>),
+    /// Its input in the order of these keys.
+    Sort(Vec<SortKey>),
     /// The first of each run of rows that agree in these columns.
     Unique(Vec<ColumnId>),
     /// The count and the offset, either of which may be NULL; and what WITH TIES compares.
     Limit(Vec<Expr>, Vec<ColumnId>),
-    /// The rows of its input, once those of these tables that they are made of are locked; and the terms of a sum of how many are
-    /// likely to be wanted, none for all.
-    Lock(Vec<LockedTable>, Vec<Expr>),
+    /// The rows of its input, once those of these tables that they are made of are locked; and whether a limit
+    /// counts its rows, beyond which none may be locked.
+    Lock(Vec<LockedTable>, bool),
     /// UNION, INTERSECT or EXCEPT of its inputs.
     SetOperation(Box<SetOperation>),
 }
@@ -86,8 +77,6 @@ pub struct Scan {
     pub first: ColumnId,
     /// What is known of its rows, if it had any when it was analyzed.
     pub statistics: Option<Arc<sql_catalog::TableStatistics>>,
-    /// How its rows are found; all of them until it is planned.
-    pub access: Access,
     /// What its virtual columns stand for, by their IDs in the table. The scan does not give them.
     pub virtual_columns: Arc<[(u32, Expr)]>,
     /// The expression of a generated region column, if rows with equal inputs are certain to be in one region.
@@ -178,20 +167,6 @@ pub enum JoinKind {
     Anti,
     /// An inner join whose second input is computed anew for each row of the first, in their order.
     Expand,
-}
-
-/// The rows of its first input whose keys have given values, from a hash table that is built once for all who ask. A second input,
-/// if there is one, finds the same rows in the table itself.
-#[derive(Clone, Debug)]
-pub struct Probe {
-    /// Over the input.
-    pub keys: Vec<Expr>,
-    /// Over outer columns.
-    pub values: Vec<Expr>,
-    /// The second input reads a part of an index only.
-    pub is_indexed: bool,
-    /// What the first input itself depends on: the table is built anew when one of these changes.
-    pub outer: Vec<ColumnId>,
 }
 
 /// Groups, and what is computed for each.
@@ -336,8 +311,6 @@ pub struct SetOperation {
     pub columns: Vec<ColumnId>,
     /// Which columns of each input these are.
     pub sources: Vec<Vec<ColumnId>>,
-    /// If not empty, the inputs of a UNION ALL are in this order, and are merged. The keys name positions in `columns`.
-    pub merge_order: Vec<SortKey>,
 }
 
 /// Which rows a set operation gives.
@@ -391,7 +364,6 @@ macro_rules! each_expr {
             Node::Values(_, rows) => rows.$iter().flatten().for_each($visit),
             Node::Functions(list, _) | Node::Map(list) => list.$iter().for_each(|(_, expr)| $visit(expr)),
             Node::Filter(list) | Node::Join(_, list) | Node::Limit(list, _) => list.$iter().for_each($visit),
-            Node::Probe(probe) => probe.keys.$iter().chain(probe.values.$iter()).for_each($visit),
             Node::Aggregate(aggregate) => aggregate
                 .calls
                 .$iter()
@@ -411,9 +383,6 @@ macro_rules! each_expr {
 impl Node {
     /// Visits its expressions, but not their arguments.
     pub fn for_each_expr<'a>(&'a self, mut visit: impl FnMut(&'a Expr)) {
-        if let Node::Scan(scan) = self {
-            scan.access.for_each_expr(&mut visit);
-        }
         self.user_aggregates().into_iter().flat_map(|aggregate| aggregate.exprs()).for_each(&mut visit);
         each_expr!(self, visit, iter);
     }
@@ -429,7 +398,7 @@ impl Node {
         }
     }
 
-    /// The same before access paths are chosen.
+    /// The same, except for those of user-defined aggregates.
     pub fn for_each_expr_mut(&mut self, mut visit: impl FnMut(&mut Expr)) {
         each_expr!(self, visit, iter_mut);
     }
@@ -466,7 +435,7 @@ impl Node {
             Node::WorkTable(round, _) => to.extend([round]),
             Node::Aggregate(aggregate) => to.extend(&aggregate.keys),
             Node::Window(window) => to.extend(window.order.iter().map(|key| &key.column).chain(&window.partition)),
-            Node::Sort(keys, _) => to.extend(keys.iter().map(|key| key.column)),
+            Node::Sort(keys) => to.extend(keys.iter().map(|key| key.column)),
             Node::Unique(ids) | Node::Limit(_, ids) => to.extend(ids),
             Node::Lock(tables, _) => to.extend(tables.iter().flat_map(|locked| &locked.key)),
             Node::SetOperation(set) => to.extend(set.sources.iter().flatten()),
@@ -478,7 +447,7 @@ impl Node {
 impl Rel {
     /// An operator over these inputs.
     pub fn new(node: Node, inputs: Vec<Rel>) -> Rel {
-        Rel { node, inputs, ..Rel::default() }
+        Rel { node, inputs }
     }
 
     /// An operator without inputs.
@@ -503,7 +472,7 @@ impl Rel {
 
     /// Its rows in this order.
     pub fn sort(self, keys: Vec<SortKey>) -> Rel {
-        if keys.is_empty() { self } else { self.then(Node::Sort(keys, Vec::new())) }
+        if keys.is_empty() { self } else { self.then(Node::Sort(keys)) }
     }
 
     /// One row for each value of these columns.
@@ -528,17 +497,6 @@ impl Rel {
             Node::Filter(conditions) => (conditions, &self.inputs[0]),
             _ => (&[], self),
         }
-    }
-
-    /// Itself and the operators below it that each start the next one once; through a probe, the way of its index.
-    pub fn lookup_path(&self) -> impl Iterator<Item = &Rel> {
-        std::iter::successors(Some(self), |rel| match &rel.node {
-            Node::Filter(_) | Node::Map(_) | Node::Sort(..) | Node::Limit(..) | Node::Aggregate(_) => {
-                rel.inputs.first()
-            }
-            Node::Probe(probe) if probe.is_indexed => rel.inputs.get(1),
-            _ => None,
-        })
     }
 
     /// Visits itself and its inputs, but not subqueries and WITH queries.

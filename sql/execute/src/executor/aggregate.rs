@@ -23,6 +23,7 @@ use sql_types::{Datum, row_bytes};
 
 use super::buffer::{KeyMap, load, packed, put_key, put_sort_key, unpacked};
 use super::cursor::{Cursor, Opened, Operator};
+use super::runs::Runs;
 use super::sorter::{Entry, Sorted, Sorter};
 use super::user_aggregate::UserState;
 use super::{Execution, Result};
@@ -57,29 +58,41 @@ pub(super) async fn open<'p>(
     while input.next(run).await? {
         for (set, total) in totals.iter().enumerate() {
             let position = total.map_or_else(|| table.position(set, run), Ok)?;
-            for (index, (_, call)) in aggregate.calls.iter().enumerate() {
-                if call.filter.is_none() || run.all_hold(call.filter.as_slice()).await? {
-                    args.clear();
-                    run.eval_into(&call.args, &mut args).await?;
-                    table.add(set, position, index, &mut args, run)?;
-                }
-            }
+            table.add_row(set, position, &mut args, run).await?;
         }
         table.is_full = table.is_full || run.overflow(table.bytes).is_some();
     }
+    Ok(Box::new(table.finish()?))
+}
 
-    if sets.len() > 1 {
-        table.groups.sort_by_key(|group| group.set);
+/// Aggregates input in which the rows of each group are adjacent.
+pub(super) fn streaming<'p>(rel: &'p PhysicalPlan, aggregate: &'p Aggregate) -> Opened<'p> {
+    Box::new(StreamedGroups { aggregate, input: Runs::below(rel, aggregate.keys.clone()) })
+}
+
+struct StreamedGroups<'p> {
+    aggregate: &'p Aggregate,
+    input: Runs<'p>,
+}
+
+impl<'p> Operator<'p> for StreamedGroups<'p> {
+    fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            if !self.input.next_run(run).await? {
+                return Ok(false);
+            }
+
+            let mut table = GroupTable::new(self.aggregate);
+            let position = table.position(0, run)?;
+            let mut args = Vec::new();
+            loop {
+                table.add_row(0, position, &mut args, run).await?;
+                if !self.input.next_row(run).await? {
+                    return table.finish()?.next(run).await;
+                }
+            }
+        })
     }
-    let mut deferred = table.deferred.finish()?;
-    let user_prefix = aggregate.calls.iter().any(|(_, call)| call.user.is_some()).then(Vec::new);
-    Ok(Box::new(Groups {
-        aggregate,
-        groups: table.groups.into(),
-        next_deferred: deferred.pop()?,
-        deferred,
-        user_prefix,
-    }))
 }
 
 fn sets_of(aggregate: &Aggregate) -> &[Vec<ColumnId>] {
@@ -154,6 +167,35 @@ impl<'p> GroupTable<'p> {
         self.groups.push(Group { set, position, keys, accumulators });
         self.is_new_group = !ids.is_empty();
         Ok(position)
+    }
+
+    /// Adds the current row to a group. `args` is scratch space.
+    async fn add_row(
+        &mut self,
+        set: usize,
+        position: u32,
+        args: &mut Vec<Datum>,
+        run: &mut Execution<'p>,
+    ) -> Result<()> {
+        for (index, (_, call)) in self.aggregate.calls.iter().enumerate() {
+            if call.filter.is_none() || run.all_hold(call.filter.as_slice()).await? {
+                args.clear();
+                run.eval_into(&call.args, args).await?;
+                self.add(set, position, index, args, run)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<Groups<'p>> {
+        let aggregate = self.aggregate;
+        if self.positions.len() > 1 {
+            self.groups.sort_by_key(|group| group.set);
+        }
+
+        let mut deferred = self.deferred.finish()?;
+        let user_prefix = aggregate.calls.iter().any(|(_, call)| call.user.is_some()).then(Vec::new);
+        Ok(Groups { aggregate, groups: self.groups.into(), next_deferred: deferred.pop()?, deferred, user_prefix })
     }
 
     /// Accumulates or defers the current row's arguments for the call at `index`.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, JoinKind};
+use sql_error::stack::level;
 use sql_plan::QueryPlan;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Subplans};
 use sql_types::Datum;
@@ -35,7 +36,7 @@ const STEPS_A_ROW: usize = 4;
 
 /// How many rows a scan reads in the time of a look-up: of one by itself, and of one in a batch.
 const ROWS_A_LOOKUP: usize = 128;
-const ROWS_A_BATCHED_LOOKUP: usize = 16;
+const ROWS_A_BATCHED_LOOKUP: usize = 12;
 /// The same for a cached system table.
 const ROWS_A_CACHED_LOOKUP: usize = 6;
 
@@ -206,31 +207,28 @@ impl<'p> ProbeState<'p> {
         }
 
         let source = source_of(&rel.inputs[0]);
-        let PhysicalNode::Scan(scan) = &source.node else {
+        if let PhysicalNode::System { table, .. } = source.node {
             // A system table builds all its rows at once.
-            let cached = if let PhysicalNode::System { table, .. } = source.node {
-                system_scan::cached(table, run)
-            } else {
-                None
-            };
+            let cached = system_scan::cached(table, run);
             let lookups = cached.map_or(LOOKUPS_ALONE, |cached| cached.rows.len() / ROWS_A_CACHED_LOOKUP);
             let is_by_oid = probe.keys.iter().all(|key| key.ty.base.is_oid());
             return if self.asked <= if is_by_oid { lookups } else { LOOKUPS_ALONE } { 0 } else { usize::MAX };
-        };
+        }
 
-        // A lookup of a group may read any number of rows. All groups are computed once the query has done as much work.
-        if has_groups(&rel.inputs[1]) {
-            let expected = *self.expected_steps.get_or_insert_with(|| STEPS_A_ROW * source.rows as usize);
+        // Other inputs cannot pause, because lookups overwrite their columns, and a lookup may read any number of rows. They
+        // are computed whole once the query has done as much work.
+        if !is_resumable(&rel.inputs[0]) {
             self.allowed += STEPS_A_ROW * if self.prefetched > 0 { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
             self.prefetched = self.prefetched.saturating_sub(1);
-            return if run.steps + self.allowed > expected { usize::MAX } else { 0 };
+            let is_earned = ((run.steps + self.allowed) / STEPS_A_ROW) as f64 > rel.inputs[0].cost.total;
+            return if is_earned && self.asked > 1 { usize::MAX } else { 0 };
         }
 
         if self.prefetched > 0 {
             self.prefetched -= 1;
             self.allowed += STEPS_A_ROW * ROWS_A_BATCHED_LOOKUP;
             // A partial table saves no batched lookups, so it is started only once it is likely to be finished.
-            let expected = || scan.statistics.as_ref().map_or(0, |_| STEPS_A_ROW * source.rows as usize);
+            let expected = || STEPS_A_ROW * analyzed_rows(&rel.inputs[0]) as usize;
             if self.asked < BATCHED_LOOKUPS_ALONE || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
                 return 0;
             }
@@ -303,6 +301,27 @@ fn source_of(mut rel: &PhysicalPlan) -> &PhysicalPlan {
         rel = input;
     }
     rel
+}
+
+/// Whether a plan sets all its columns anew for each row.
+fn is_resumable(plan: &PhysicalPlan) -> bool {
+    use PhysicalNode::{Filter, Map, Scan, SetOperation};
+    match plan.node {
+        Scan(_) | Filter { .. } | Map { .. } | SetOperation(_) => {
+            plan.inputs.iter().all(|input| level(|| is_resumable(input)))
+        }
+        _ => false,
+    }
+}
+
+/// The rows that a plan reads from tables with statistics.
+fn analyzed_rows(plan: &PhysicalPlan) -> f64 {
+    let mut rows = 0.0;
+    plan.walk(&mut |part| match &part.node {
+        PhysicalNode::Scan(scan) if scan.statistics.is_some() => rows += part.rows,
+        _ => {}
+    });
+    rows
 }
 
 fn has_groups(lookup: &PhysicalPlan) -> bool {

@@ -62,6 +62,8 @@ fn open_rows<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) -> BoxFu
             return Box::pin(std::future::ready(lock::open(rel, tables, wanted, run)));
         }
         PhysicalNode::Mutation(_) => unreachable!("a mutation pushes its rows, and has no cursor"),
+        PhysicalNode::GroupAggregate(groups) => aggregate::streaming(rel, groups),
+        PhysicalNode::IncrementalSort { keys, presorted, wanted } => sort::incremental(rel, keys, *presorted, wanted),
         PhysicalNode::Unit => source::unit(),
         PhysicalNode::Values { columns: ids, rows } => source::values(ids, rows),
         PhysicalNode::Cte { cte, columns: ids } => source::cte(cte, ids, run),

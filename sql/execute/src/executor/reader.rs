@@ -15,6 +15,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use shortcuts::Shortcut;
+use sql_bind::tree;
 use sql_catalog::{EntryColumns, IndexKeys, Table};
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
@@ -86,7 +87,7 @@ pub struct Reader<'p> {
 impl<'p> Reader<'p> {
     /// Computes the spans of a scan. Its rows are locked so as they are read.
     pub async fn new(
-        scan @ Scan { table, access, .. }: &'p Scan,
+        scan @ Scan { source: tree::Scan { table, .. }, access }: &'p Scan,
         lock: LockStrength,
         run: &mut Execution<'p>,
     ) -> Result<Self> {

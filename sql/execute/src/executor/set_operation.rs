@@ -18,7 +18,7 @@ pub(super) async fn open<'p>(
     set: &'p SetOperation,
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
-    if !set.merge_order.is_empty() {
+    if !set.merge_order.is_empty() && !set.is_consecutive {
         return Ok(merge::open(rel, set));
     }
 

@@ -5,7 +5,7 @@ mod search;
 use std::cmp::Ordering;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Comparison, EvalContext, Expr, Op};
+use sql_bind::tree::{self, Comparison, EvalContext, Expr, Op};
 use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
 use sql_functions::{FunctionContext, like_prefix};
@@ -55,7 +55,7 @@ impl<'p> Execution<'p> {
     /// have no spans, and are returned beside them.
     pub(super) async fn spans(
         &mut self,
-        Scan { table, access, statistics, membership, .. }: &'p Scan,
+        Scan { source: tree::Scan { table, statistics, membership, .. }, access }: &'p Scan,
     ) -> Result<(Vec<Span>, Vec<Intersection>)> {
         let (mut spans, mut searches) = (Vec::new(), Vec::new());
         if let Some(membership) = membership {

@@ -1,10 +1,15 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Op, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+pub(crate) use super::fallible::may_fail;
 use super::node::LogicalNode;
+use super::simplify::{derive_traits, size};
+
+/// Larger conditions and computed columns are not combined: nested views could double their size at each level.
+const SUBSTITUTED_NODES_MAX: usize = 64;
 
 /// Removes the conditions that may be applied to the only input of `node` instead. `defined` gives the columns of that input.
 ///
@@ -27,6 +32,7 @@ pub(crate) fn take_passing(node: &LogicalNode, defined: impl Fn() -> Columns, co
         LogicalNode::Map { values: list } => {
             let computed = |id| list.iter().find(|(own, _)| *own == id);
             rename(conditions, |id| computed(id)?.1.as_column());
+            conditions.iter_mut().for_each(|condition| substitute(condition, list));
             take(conditions, |condition| !condition.uses(|id| computed(id).is_some()))
         }
         _ => Vec::new(),
@@ -57,16 +63,29 @@ pub(crate) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
         || (is_harmless && expr.args.iter().all(|arg| level(|| is_leakproof(arg, columns))))
 }
 
-/// Whether an expression may fail for some rows and not for others.
-pub(crate) fn may_fail(expr: &Expr) -> bool {
-    !is_leakproof(expr, &expr.columns())
+/// Whether a computed column in a condition may be replaced by its value, although the result may be tested for rows that the
+/// column's own query excludes. An indexed value cannot fail, because each row has an entry.
+pub(crate) fn may_substitute(condition: &Expr, value: &Expr, is_indexed: impl Fn() -> bool) -> bool {
+    let is_safe = |expr: &Expr| !expr.traits.has(Traits::VOLATILE | Traits::SUBQUERY) && !may_fail(expr);
+    size(condition) + size(value) <= SUBSTITUTED_NODES_MAX
+        && is_safe(condition)
+        && ((is_safe(value) && !value.traits.has(Traits::WAITS)) || is_indexed())
 }
 
-/// Whether an operator or one of its inputs has such an expression.
-pub(crate) fn any_expr(rel: &Rel, is_such: impl Fn(&Expr) -> bool) -> bool {
-    let mut found = false;
-    rel.walk(&mut |part| part.node.for_each_expr(|expr| found |= is_such(expr)));
-    found
+/// Replaces the computed columns in a condition, if all of them may be.
+fn substitute(condition: &mut Expr, values: &[(ColumnId, Expr)]) {
+    let value_of = |id| values.iter().find(|(own, _)| *own == id).map(|(_, value)| value);
+    let is_kept = |value: &Expr| {
+        !value.uses(|_| true) || value.uses(|id| value_of(id).is_some()) || !may_substitute(condition, value, || false)
+    };
+    if values.iter().any(|(_, value)| value.is_volatile()) || condition.uses(|id| value_of(id).is_some_and(is_kept)) {
+        return;
+    }
+
+    condition.walk_mut(&mut |part| match part.as_column().and_then(value_of) {
+        Some(value) if value.ty == part.ty => *part = value.clone(),
+        _ => derive_traits(part),
+    });
 }
 
 /// What a disjunction over several tables demands of the columns of one: `(a AND x) OR (b AND y)` implies `a OR b`. It is tested before
@@ -99,7 +118,9 @@ fn factored(condition: Expr) -> Vec<Expr> {
     let mut common: Vec<Expr> =
         arms[0].iter().filter(|part| arms[1..].iter().all(|arm| arm.contains(part))).cloned().collect();
     arms.iter_mut().for_each(|arm| arm.retain(|part| !common.contains(part)));
-    common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
+    if !arms.iter().any(Vec::is_empty) {
+        common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
+    }
     common
 }
 
@@ -117,10 +138,4 @@ pub(crate) fn rename(conditions: &mut [Expr], other: impl Fn(ColumnId) -> Option
             }
         });
     }
-}
-
-/// The column that an operand of a comparison reads, perhaps through a cast that cannot fail.
-pub(crate) fn compared_column(operand: &Expr) -> Option<ColumnId> {
-    let is_safe_cast = matches!(operand.op, Op::Cast(_)) && is_leakproof(operand, &operand.columns());
-    if is_safe_cast { operand.args[0].as_column() } else { operand.as_column() }
 }

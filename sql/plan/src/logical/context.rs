@@ -71,7 +71,7 @@ pub(crate) fn column_id(name: &str) -> Result<ColumnId> {
 }
 
 /// The columns of a schema, in order.
-pub(super) fn column_ids(schema: &DFSchema) -> Result<Vec<ColumnId>> {
+pub(crate) fn column_ids(schema: &DFSchema) -> Result<Vec<ColumnId>> {
     schema.fields().iter().map(|field| column_id(field.name())).collect()
 }
 

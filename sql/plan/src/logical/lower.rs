@@ -36,7 +36,11 @@ pub(crate) struct Features {
     pub empty: bool,
     pub limit: bool,
     pub outer_join: bool,
+    pub union: bool,
     pub nested_unions: bool,
+    pub window: bool,
+    /// A grouping without aggregates.
+    pub distinct: bool,
 }
 
 /// Lowers a query that returns `outputs` for each row of `rel`.
@@ -191,6 +195,8 @@ impl Lowering<'_> {
             JoinKind::Inner if is_independent => JoinType::Inner,
             JoinKind::Left if is_independent => JoinType::Left,
             JoinKind::Full if is_independent => JoinType::Full,
+            JoinKind::Semi if is_independent => JoinType::LeftSemi,
+            JoinKind::Anti if is_independent => JoinType::LeftAnti,
             _ => {
                 return self.context.dependent_join(
                     LogicalNode::Join { kind, on: [on, volatile].concat() },
@@ -204,7 +210,7 @@ impl Lowering<'_> {
         native_join(join_type, [inputs.remove(0), inputs.remove(0)].map(Arc::new), on).map(LogicalPlan::Join)
     }
 
-    fn aggregate(&self, aggregate: Aggregate, input: LogicalPlan, subtree: &mut Subtree) -> Result<LogicalPlan> {
+    fn aggregate(&mut self, aggregate: Aggregate, input: LogicalPlan, subtree: &mut Subtree) -> Result<LogicalPlan> {
         let Aggregate { keys, sets, calls } = &aggregate;
         let scope = Scope::new(&[input.schema()])?;
         let own_keys: Columns = keys.iter().copied().filter(|id| scope.contains(*id)).collect();
@@ -216,6 +222,7 @@ impl Lowering<'_> {
             return self.pin(LogicalNode::Aggregate(Box::new(aggregate)), vec![input]);
         }
 
+        self.features.distinct |= calls.is_empty();
         let keys = keys.iter().map(|id| self.context.lower_column(*id, &scope)).collect();
         let calls = calls.iter().map(|(id, call)| lower_aggregate(self.context, *id, call, &scope)).collect();
         logical::Aggregate::try_new(Arc::new(input), keys, calls).map(LogicalPlan::Aggregate)
@@ -224,6 +231,7 @@ impl Lowering<'_> {
     /// DataFusion names a union's fields after those of its inputs, so each input renames its columns to the union's.
     fn union(&mut self, set: &SetOperation, inputs: Vec<LogicalPlan>) -> Result<LogicalPlan> {
         self.unions += 1;
+        self.features.union = true;
         self.features.nested_unions = (2..=FLATTENED_UNIONS_MAX).contains(&self.unions);
         self.computed.extend(&set.columns);
         let schema = self.schema(&set.columns)?;
@@ -259,6 +267,7 @@ impl Lowering<'_> {
                 LogicalPlan::Sort(logical::Sort { expr, input: Arc::new(inputs.remove(0)), fetch: None })
             }
             LogicalNode::Window(window) if let Some(calls) = lower_window(self.context, window, &scope) => {
+                self.features.window = true;
                 LogicalPlan::Window(logical::Window::try_new(calls, Arc::new(inputs.remove(0)))?)
             }
             // OFFSET without LIMIT is pinned: `OFFSET 0` is the customary fence against optimization.

@@ -59,10 +59,8 @@ pub(crate) enum LogicalNode {
     Aggregate(Box<Aggregate>),
     /// Its input is sorted by partition and order.
     Window(Box<Window>),
-    /// The sum of `wanted`, unless that is empty, is the number of rows needed.
     Sort {
         keys: Vec<SortKey>,
-        wanted: Vec<Expr>,
     },
     /// Keeps the first of each run of equal rows.
     Unique {
@@ -75,7 +73,7 @@ pub(crate) enum LogicalNode {
     },
     Lock {
         tables: Vec<LockedTable>,
-        wanted: Vec<Expr>,
+        is_limited: bool,
     },
     SetOperation(Box<SetOperation>),
 }
@@ -98,11 +96,10 @@ impl From<Node> for LogicalNode {
             Node::Filter(conditions) => LogicalNode::Filter { conditions },
             Node::Map(values) => LogicalNode::Map { values },
             Node::Join(kind, on) => LogicalNode::Join { kind, on },
-            Node::Sort(keys, wanted) => LogicalNode::Sort { keys, wanted },
+            Node::Sort(keys) => LogicalNode::Sort { keys },
             Node::Unique(keys) => LogicalNode::Unique { keys },
             Node::Limit(counts, ties) => LogicalNode::Limit { counts, ties },
-            Node::Lock(tables, wanted) => LogicalNode::Lock { tables, wanted },
-            Node::Probe(_) => unreachable!("the binder makes no probes"),
+            Node::Lock(tables, is_limited) => LogicalNode::Lock { tables, is_limited },
         }
     }
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use datafusion::common::{JoinType, Result, internal_err};
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::{Expr as LogicalExpr, Join, LogicalPlan, Projection, TableScan, Union};
-use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, SetKind, SetOperation};
+use sql_bind::tree::{Aggregate, ColumnId, Expr, JoinKind, Scan, SetKind, SetOperation};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
 use super::calls::{lift_aggregate, lift_window};
 use super::context::{Context, Scope, column_ids};
 use super::expression::{lift_column, lift_literal, lift_sort_keys};
+use super::fallible::order_by_cost;
 use super::node::LogicalNode;
 use super::operator::Operator;
 use super::table::StoredTable;
@@ -66,10 +67,7 @@ impl Context {
                 (LogicalNode::Window(Box::new(lift_window(self, &window.window_expr)?)), vec![window.input])
             }
             // One pass of `push_down_limit` leaves the limit above the sort.
-            LogicalPlan::Sort(sort) => (
-                LogicalNode::Sort { keys: lift_sort_keys(&sort.expr)?, wanted: needed_rows(sort.fetch) },
-                vec![sort.input],
-            ),
+            LogicalPlan::Sort(sort) => (LogicalNode::Sort { keys: lift_sort_keys(&sort.expr)? }, vec![sort.input]),
             LogicalPlan::Limit(limit) => {
                 let count = |count: Option<Box<LogicalExpr>>| {
                     let value = count.map_or(Ok(Datum::Null), |count| lift_literal(&count, PgType::Int8));
@@ -87,17 +85,12 @@ impl Context {
 
     fn open_scan(&self, mut scan: TableScan) -> Result<Opened> {
         if !scan.filters.is_empty() {
-            let conditions = self.lift_conditions(&std::mem::take(&mut scan.filters))?;
+            let mut conditions = self.lift_conditions(&std::mem::take(&mut scan.filters))?;
+            order_by_cost(&mut conditions);
             return Ok((LogicalNode::Filter { conditions }, vec![Arc::new(LogicalPlan::TableScan(scan))]));
         }
 
-        let provider = source_as_provider(&scan.source)?;
-        let Some(table) = provider.downcast_ref::<StoredTable>() else {
-            return internal_err!("{} is not a stored table", scan.table_name);
-        };
-        let mut bound = Box::new(table.scan.clone());
-        bound.access.wanted = needed_rows(scan.fetch);
-        Ok((LogicalNode::Scan(bound), Vec::new()))
+        Ok((LogicalNode::Scan(Box::new(bound_scan(&scan)?)), Vec::new()))
     }
 
     fn open_join(&self, Join { left, right, on, filter, join_type, .. }: Join) -> Result<Opened> {
@@ -144,13 +137,7 @@ impl Context {
             };
         }
 
-        let set = SetOperation {
-            kind: SetKind::Union,
-            all: true,
-            columns: column_ids(&schema)?,
-            sources,
-            merge_order: Vec::new(),
-        };
+        let set = SetOperation { kind: SetKind::Union, all: true, columns: column_ids(&schema)?, sources };
         Ok((LogicalNode::SetOperation(Box::new(set)), inputs))
     }
 
@@ -164,6 +151,10 @@ impl Context {
     }
 }
 
-fn needed_rows(fetch: Option<usize>) -> Vec<Expr> {
-    Vec::from_iter(fetch.map(|rows| Expr::constant(Datum::Int8(rows as i64), PgType::Int8)))
+/// The table that a scan reads.
+pub(crate) fn bound_scan(scan: &TableScan) -> Result<Scan> {
+    match source_as_provider(&scan.source)?.downcast_ref::<StoredTable>() {
+        Some(table) => Ok(table.scan.clone()),
+        None => internal_err!("{} is not a stored table", scan.table_name),
+    }
 }

@@ -61,6 +61,12 @@ impl Operator {
         self.inputs.iter().map(|input| LogicalPlan::clone(input)).collect()
     }
 
+    /// Adds the columns that it reads, or that its right side reads from its left.
+    pub fn add_used(&self, to: &mut Columns) {
+        to.extend(&self.lateral);
+        self.node.add_used(to);
+    }
+
     /// The columns of its inputs.
     pub fn scope(&self) -> Result<Scope<'_>> {
         Scope::new(&Vec::from_iter(self.inputs.iter().map(|input| &**input.schema())))
@@ -175,8 +181,8 @@ impl UserDefinedLogicalNodeCore for Operator {
 
     fn necessary_children_exprs(&self, outputs: &[usize]) -> Option<Vec<Vec<usize>>> {
         let ids = column_ids(self.schema()).ok()?;
-        let mut needed: Columns = outputs.iter().map(|index| ids[*index]).chain(self.lateral.iter().copied()).collect();
-        self.node.add_used(&mut needed);
+        let mut needed: Columns = outputs.iter().map(|index| ids[*index]).collect();
+        self.add_used(&mut needed);
         self.inputs.iter().map(|input| indices(input, &needed)).collect()
     }
 }
@@ -184,6 +190,11 @@ impl UserDefinedLogicalNodeCore for Operator {
 impl Output {
     pub fn plan(exprs: Vec<Expr>, input: LogicalPlan) -> LogicalPlan {
         extension(Output { exprs: Arc::new(exprs), input })
+    }
+
+    /// The select list, if `plan` is a root.
+    pub fn exprs(plan: &LogicalPlan) -> &[Expr] {
+        downcast::<Output>(plan).map_or(&[], |output| &output.exprs)
     }
 
     /// The inverse of [`Output::plan`].

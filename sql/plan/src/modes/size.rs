@@ -4,8 +4,7 @@ use shortcuts::Shortcut;
 use sql_bind::tree::{EvalContext, Expr, Traits};
 use sql_types::Datum;
 
-use crate::estimate::rows_read;
-use crate::physical::{Bound, Conditions, Equal, Path, Scan, Test, When};
+use crate::physical::{Bound, Conditions, Equal, Path, Scan, Test, When, rows_read};
 
 /// The number of input rows from which batches repay their setup.
 pub const LARGE_ROWS: usize = 2_000;

@@ -6,17 +6,18 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::Transformed;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{BinaryExpr, Expr as LogicalExpr, Join, LogicalPlan, Projection};
+use datafusion::logical_expr::{BinaryExpr, EmptyRelation, Expr as LogicalExpr, Join, LogicalPlan, Projection};
+use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
-use sql_bind::tree::{Expr, JoinKind, Op, Traits};
+use sql_bind::tree::{Expr, JoinKind, Op, SetKind, SetOperation, Traits};
 use sql_error::checkpoint;
 
-use crate::logical::conditions::{is_leakproof, take, take_passing};
-use crate::logical::{Context, LogicalNode, Operator, Scope, filter, has_subquery};
+use crate::logical::conditions::{is_leakproof, may_fail, may_substitute, rename, take, take_passing};
+use crate::logical::{Context, LogicalNode, Operator, Scope, Simplifier, bound_scan, filter, has_subquery};
 
 #[derive(Debug)]
 pub(super) struct PushFilters(pub Arc<Context>);
@@ -48,8 +49,11 @@ impl OptimizerRule for PushFilters {
                 self.push_dependent_join(&conditions, operator, *kind, on.clone())
             }
             _ if conditions.is_empty() => return Ok(Transformed::no(plan)),
-            _ if let Some(operator) = Operator::of(&plan) => match &operator.inputs[..] {
-                [_] => self.push_operator(&conditions, operator),
+            _ if let Some(operator) = Operator::of(&plan) => match (&*operator.node, &operator.inputs[..]) {
+                (LogicalNode::SetOperation(set), _) if matches!(set.kind, SetKind::Intersect | SetKind::Except) => {
+                    self.push_set_operation(&conditions, operator, set)
+                }
+                (_, [_]) => self.push_operator(&conditions, operator),
                 _ => Ok(filter(conditions, plan.clone())),
             },
             _ => self.push_native(conditions, plan, config),
@@ -80,7 +84,13 @@ impl PushFilters {
             if may_move { offered.push(condition) } else { withheld.push(condition) }
         }
 
-        let pushed = PushDownFilter::new().rewrite(filter(offered, input), config)?.data;
+        let is_substituted = matches!(&input, LogicalPlan::Projection(projection)
+            if offered.iter().flat_map(|condition| definitions(condition, projection)).any(|value| value.try_as_col().is_none()));
+        let mut pushed = PushDownFilter::new().rewrite(filter(offered, input), config)?.data;
+        if is_substituted && let LogicalPlan::Projection(projection) = &mut pushed {
+            self.simplify(Arc::make_mut(&mut projection.input))?;
+        }
+
         Ok(match pushed {
             // The traversal continues below the returned node, and must not meet the same conditions again.
             LogicalPlan::Filter(kept) => {
@@ -90,22 +100,37 @@ impl PushFilters {
         })
     }
 
-    /// Whether the computed columns of a condition may be replaced by their expressions. Further down, those would be evaluated for
-    /// rows that their own query excludes, and nested views could double their size at each level.
+    /// Whether the computed columns of a condition may be replaced by their expressions.
     fn may_substitute(&self, condition: &LogicalExpr, projection: &Projection) -> Result<bool> {
-        let used = condition.column_refs();
-        for expr in &projection.expr {
-            if matches!(expr, LogicalExpr::Alias(alias) if used.iter().any(|column| column.name == alias.name)) {
-                let value = self.0.lift_expr(expr)?;
-                let is_safe_cast = matches!(value.op, Op::Cast(_))
-                    && value.args[0].as_column().is_some()
-                    && is_leakproof(&value, &value.columns());
-                if !(value.is_leaf() || is_safe_cast) || has_subquery(condition)? {
-                    return Ok(false);
+        for definition in definitions(condition, projection) {
+            let value = self.0.lift_expr(definition)?;
+            let is_safe_cast = matches!(value.op, Op::Cast(_))
+                && value.args[0].as_column().is_some()
+                && is_leakproof(&value, &value.columns());
+            let may_replace = match value.is_leaf() || is_safe_cast {
+                true => !has_subquery(condition)?,
+                false => {
+                    may_substitute(&self.0.lift_expr(condition)?, &value, || is_indexed(&value, &projection.input))
                 }
+            };
+            if !may_replace {
+                return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Simplifies a filter in which columns were replaced by their values.
+    fn simplify(&self, plan: &mut LogicalPlan) -> Result<()> {
+        let LogicalPlan::Filter(own) = plan else { return Ok(()) };
+        let conditions = Simplifier::default().conditions(self.0.lift_conditions([&own.predicate])?, &|_| false);
+        *plan = match conditions == [Expr::boolean(false)] {
+            true => {
+                LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: own.input.schema().clone() })
+            }
+            false => self.filter(&conditions, (*own.input).clone())?,
+        };
+        Ok(())
     }
 
     fn push_join(
@@ -115,18 +140,23 @@ impl PushFilters {
         config: &dyn OptimizerConfig,
     ) -> Result<LogicalPlan> {
         let mut on = join.filter.take().map_or_else(Vec::new, split_conjunction_owned);
-        let mut correlated = Vec::new();
+        let mut withheld = Vec::new();
         if join.join_type == JoinType::Inner {
             // DataFusion would put WHERE before ON, which may guard it.
             append_new(&mut on, std::mem::take(&mut conditions));
         } else {
-            // The hash table of the nullable side would be rebuilt for each outer row.
-            correlated.extend(on.extract_if(.., |condition| condition.contains_outer()));
+            let is_subquery = !join.join_type.is_outer();
+            for condition in std::mem::take(&mut on) {
+                // The hash table of the right side would be rebuilt for each outer row. The conditions of an unnested subquery
+                // may fail only for the rows that its keys select.
+                let stays = condition.contains_outer() || (is_subquery && may_fail(&self.0.lift_expr(&condition)?));
+                if stays { withheld.push(condition) } else { on.push(condition) }
+            }
         }
         on.iter_mut().chain(&mut conditions).try_for_each(|condition| self.keep_whole_if_fallible(condition))?;
 
         join.filter = conjunction(on);
-        let mut pushed = PushDownFilter::new().rewrite(filter(conditions, LogicalPlan::Join(join)), config)?.data;
+        let mut pushed = PushDownFilter::new().rewrite(filter(conditions, self.with_keys(join, config)?), config)?.data;
 
         let joined = match &mut pushed {
             LogicalPlan::Filter(kept) => Arc::make_mut(&mut kept.input),
@@ -135,8 +165,43 @@ impl PushFilters {
         let LogicalPlan::Join(join) = joined else {
             return datafusion::common::internal_err!("pushdown removed a join");
         };
-        join.filter = conjunction(join.filter.take().into_iter().chain(correlated));
+        let keys = join.on.drain(..).map(|(left, right)| left.eq(right));
+        join.filter = conjunction(keys.chain(join.filter.take()).chain(withheld));
         Ok(pushed)
+    }
+
+    /// Extracts the keys of an inner join to a grouping, so that DataFusion copies conditions on a key to the other side. It would
+    /// also copy those that may fail, and ignores that two Arrow types which are equal may differ in PostgreSQL.
+    fn with_keys(&self, join: Join, config: &dyn OptimizerConfig) -> Result<LogicalPlan> {
+        let is_copied = join.join_type == JoinType::Inner
+            && (is_grouping(&join.left) || is_grouping(&join.right))
+            && self.0.lift_conditions(&join.filter)?.iter().all(|condition| {
+                let mixes_types = matches!(&condition.args[..], [one, other]
+                    if one.as_column().is_some() && other.as_column().is_some() && one.ty != other.ty);
+                !mixes_types && !may_fail(condition) && !condition.traits.has(Traits::WAITS)
+            });
+        let join = LogicalPlan::Join(join);
+        Ok(if is_copied { ExtractEquijoinPredicate.rewrite(join, config)?.data } else { join })
+    }
+
+    /// Comparisons treat equal values alike, so they remove the same rows from both inputs of an INTERSECT or EXCEPT.
+    fn push_set_operation(
+        &self,
+        conditions: &[LogicalExpr],
+        operator: &Operator,
+        set: &SetOperation,
+    ) -> Result<LogicalPlan> {
+        let mut conditions = self.0.lift_conditions(conditions)?;
+        let passed = take(&mut conditions, |condition| {
+            !condition.uses(|id| !set.columns.contains(&id)) && is_leakproof(condition, &condition.columns())
+        });
+
+        let inputs = operator.cloned_inputs().into_iter().zip(&set.sources).map(|(input, sources)| {
+            let mut passed = passed.clone();
+            rename(&mut passed, |id| Some(sources[set.columns.iter().position(|own| *own == id)?]));
+            self.filter(&passed, input)
+        });
+        self.filter(&conditions, operator.rebuild((*operator.node).clone(), inputs.collect::<Result<_>>()?)?)
     }
 
     /// From `(a AND x) OR (b AND y)`, DataFusion derives `x OR y` for one side of a join, although `a` may guard `x`. It does not look
@@ -200,6 +265,37 @@ impl PushFilters {
         let conditions = self.0.lower_conditions(conditions, &Scope::new(&[input.schema()])?);
         Ok(filter(conditions, input))
     }
+}
+
+/// The values of the computed columns that a condition uses.
+fn definitions<'p>(condition: &LogicalExpr, projection: &'p Projection) -> impl Iterator<Item = &'p LogicalExpr> {
+    let used = condition.column_refs();
+    projection.expr.iter().filter_map(move |expr| match expr {
+        LogicalExpr::Alias(alias) if used.iter().any(|column| column.name == alias.name) => Some(&*alias.expr),
+        _ => None,
+    })
+}
+
+/// Whether a table in `plan` has an index entry with this value for each of its rows. A conditional value may still fail
+/// for the NULLs of an outer join.
+fn is_indexed(value: &Expr, plan: &LogicalPlan) -> bool {
+    let mut is_strict = true;
+    value.walk(&mut |part| is_strict &= !part.is_conditional());
+
+    let has_index = |plan: &LogicalPlan| {
+        let LogicalPlan::TableScan(scan) = plan else { return Ok(false) };
+        let scan = bound_scan(scan)?;
+        let complete = scan.table.indexes.iter().filter(|index| index.predicate.is_none());
+        Ok(complete.flat_map(|index| &index.columns).any(|part| scan.is_column(part.column_id, value)))
+    };
+    is_strict && plan.exists(has_index).unwrap_or(false)
+}
+
+fn is_grouping(mut plan: &LogicalPlan) -> bool {
+    while let LogicalPlan::Projection(_) | LogicalPlan::Filter(_) = plan {
+        plan = plan.inputs()[0];
+    }
+    matches!(plan, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_))
 }
 
 fn append_new(conditions: &mut Vec<LogicalExpr>, mut more: Vec<LogicalExpr>) {

@@ -57,7 +57,8 @@ impl ReduceOuterJoins {
         let all = Vec::from_iter(own.iter().chain(above).copied().take(CONDITIONS_MAX));
         let passed: [&[&LogicalExpr]; 2] = match kind {
             JoinType::Inner => [&all, &all],
-            JoinType::Left => [above, &own],
+            JoinType::LeftSemi => [&all, &own],
+            JoinType::Left | JoinType::LeftAnti => [above, &own],
             JoinType::Right => [&own, above],
             _ => [&[], &[]],
         };

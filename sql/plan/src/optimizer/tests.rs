@@ -89,9 +89,19 @@ fn regrouped() -> Result<LogicalPlanBuilder> {
 
 #[test]
 fn manual_lists_every_rule_with_its_state() {
-    let features = Features { condition: true, empty: true, limit: true, outer_join: true, nested_unions: true };
+    let features = Features {
+        condition: true,
+        empty: true,
+        limit: true,
+        outer_join: true,
+        union: true,
+        nested_unions: true,
+        window: true,
+        distinct: true,
+    };
     let enabled = builtin::rules(&Context::new(Vec::new()), features);
-    let enabled = BTreeSet::from_iter(enabled.iter().map(|rule| rule.name()));
+    // `push_down_filter` applies the last one to single joins.
+    let enabled = BTreeSet::from_iter(enabled.iter().map(|rule| rule.name()).chain(["extract_equijoin_predicate"]));
 
     let defaults = Optimizer::new().rules;
     let names = defaults.iter().map(|rule| rule.name()).chain(enabled.iter().copied());
@@ -196,6 +206,18 @@ async fn common_sub_expression_eliminate_ignores_aggregate_filters() -> Result<(
 
     assert_eq!(run(&plan, &[]).await?, ["1"]);
     assert_division_by_zero(run(&plan, &["common_sub_expression_eliminate"]).await);
+    Ok(())
+}
+
+#[test]
+fn common_sub_expression_eliminate_hides_conditions_from_scans() -> Result<()> {
+    let indexed = || col("a") & int(7);
+    let plan = table("l", [1])?.filter(indexed().gt(int(1)).and(indexed().lt(int(5))))?.build()?;
+
+    let mut optimizer = Optimizer::new();
+    optimizer.rules.retain(|rule| rule.name() == "common_sub_expression_eliminate");
+    let plan = optimizer.optimize(plan, &OptimizerContext::new(), |_, _| {})?.to_string();
+    assert!(plan.contains("Filter: __common_expr"), "{plan}");
     Ok(())
 }
 

@@ -3,10 +3,10 @@
 //! Joins, filters and projections can do that. A correlated subquery elsewhere moves into a projection first.
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, JoinKind, Node, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Expr, JoinKind, Op, Traits};
 use sql_error::stack::level;
 
-use crate::estimate::is_one_row;
+use super::plan::{PhysicalNode, PhysicalPlan, Subplans};
 use crate::logical::Context;
 
 /// The rows in the first batch: without a limit, and below a limit that is not a constant.
@@ -14,68 +14,78 @@ const FIRST_BATCH_ROWS: usize = 128;
 const UNKNOWN_LIMIT_ROWS: usize = 8;
 
 /// Whether the executor can prefetch index lookups for a plan, given its outer rows. REQUIRES: the plan is marked.
-fn makes_lookups(rel: &Rel) -> bool {
+fn makes_lookups(plan: &PhysicalPlan) -> bool {
     let below = |input| level(|| makes_lookups(input));
-    match &rel.node {
-        Node::Scan(scan) => scan.access.is_lookup(),
-        Node::Probe(probe) => probe.is_indexed && below(&rel.inputs[1]),
-        Node::SetOperation(_) => rel.inputs.iter().any(below),
-        Node::Lock(..) => false,
-        _ => rel.lookahead_rows > 0 || rel.inputs.first().is_some_and(below),
+    match &plan.node {
+        PhysicalNode::Scan(scan) => scan.access.is_lookup(),
+        PhysicalNode::Probe(probe) => probe.is_indexed && below(&plan.inputs[1]),
+        PhysicalNode::SetOperation(_) => plan.inputs.iter().any(below),
+        PhysicalNode::Lock { .. } => false,
+        _ => plan.lookahead_rows > 0 || plan.inputs.first().is_some_and(below),
     }
 }
 
-fn has_lookups(expr: &Expr) -> bool {
+fn has_lookups(expr: &Expr, subplans: &Subplans) -> bool {
     let is_batched = |op: &Op| match op {
         Op::Subquery(subquery) => {
-            !subquery.outer.is_empty() && !subquery.traits.has(Traits::VOLATILE) && makes_lookups(&subquery.rel)
+            !subquery.outer.is_empty()
+                && !subquery.traits.has(Traits::VOLATILE)
+                && makes_lookups(&subplans[&subquery.id])
         }
         _ => false,
     };
     expr.traits.has(Traits::SUBQUERY)
-        && (is_batched(&expr.op) || expr.args.iter().any(|arg| level(|| has_lookups(arg))))
+        && (is_batched(&expr.op) || expr.args.iter().any(|arg| level(|| has_lookups(arg, subplans))))
 }
 
 /// Gives subqueries operators of their own. Returns whether the plan has changed.
-pub(super) fn isolate_subqueries(rel: &mut Rel, outputs: &mut [Expr], context: &Context) -> bool {
-    let has_changed = isolate_in_operators(rel, context);
-    let Some(last) = outputs.iter().rposition(has_lookups) else { return has_changed };
-    if is_one_row(rel) || outputs.iter().any(|output| output.traits.has(Traits::SEES_WRITES)) {
+pub(super) fn isolate_subqueries(
+    plan: &mut PhysicalPlan,
+    outputs: &mut [Expr],
+    subplans: &Subplans,
+    context: &Context,
+) -> bool {
+    let has_changed = isolate_in_operators(plan, subplans, context);
+    let Some(last) = outputs.iter().rposition(|output| has_lookups(output, subplans)) else { return has_changed };
+    if plan.is_one_row() || outputs.iter().any(|output| output.traits.has(Traits::SEES_WRITES)) {
         return has_changed;
     }
 
     // The outputs before it move too, which keeps the order of evaluation.
     let moved = outputs[..=last].iter_mut().filter(|output| !output.is_leaf());
-    *rel = std::mem::take(rel).map(moved.map(|output| to_column(output, context)).collect());
+    *plan = std::mem::take(plan).map(moved.map(|output| to_column(output, context)).collect());
     true
 }
 
-fn isolate_in_operators(rel: &mut Rel, context: &Context) -> bool {
+fn isolate_in_operators(plan: &mut PhysicalPlan, subplans: &Subplans, context: &Context) -> bool {
     let mut has_changed = false;
-    for input in &mut rel.inputs {
-        has_changed |= level(|| isolate_in_operators(input, context));
+    for input in &mut plan.inputs {
+        has_changed |= level(|| isolate_in_operators(input, subplans, context));
     }
 
-    let added = match (&mut rel.node, &rel.inputs[..]) {
-        (Node::Aggregate(aggregate), _) => {
+    let added = match (&mut plan.node, &plan.inputs[..]) {
+        (PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate), _) => {
             let unfiltered = aggregate.calls.iter_mut().filter(|(_, call)| call.filter.is_none());
-            let args =
-                unfiltered.flat_map(|(_, call)| &mut call.args).filter(|arg| has_lookups(arg) && !arg.is_volatile());
+            let args = unfiltered
+                .flat_map(|(_, call)| &mut call.args)
+                .filter(|arg| has_lookups(arg, subplans) && !arg.is_volatile());
             let columns: Vec<_> = args.map(|arg| to_column(arg, context)).collect();
-            (!columns.is_empty()).then_some(Node::Map(columns))
+            (!columns.is_empty()).then_some(PhysicalNode::Map { values: columns })
         }
         // The scan tests the conditions before the first subquery itself, on its stored rows or cached columns.
-        (Node::Filter(conditions), [input @ Rel { node: Node::Scan(_), .. }]) if !is_one_row(input) => {
+        (PhysicalNode::Filter { conditions }, [input @ PhysicalPlan { node: PhysicalNode::Scan(_), .. }])
+            if !input.is_one_row() =>
+        {
             let is_plain = |condition: &&Expr| !condition.traits.has(Traits::WAITS) && condition.uses(|_| true);
             let plain = conditions.iter().take_while(is_plain).count();
             let splits = plain > 0 && conditions.get(plain).is_some_and(|next| next.traits.has(Traits::SUBQUERY));
-            splits.then(|| Node::Filter(conditions.drain(..plain).collect()))
+            splits.then(|| PhysicalNode::Filter { conditions: conditions.drain(..plain).collect() })
         }
         _ => None,
     };
 
     let Some(node) = added else { return has_changed };
-    rel.inputs[0] = std::mem::take(&mut rel.inputs[0]).then(node);
+    plan.inputs[0] = std::mem::take(&mut plan.inputs[0]).then(node);
     true
 }
 
@@ -94,42 +104,45 @@ pub(super) enum Effects {
     Visible,
 }
 
-/// Sets [`Rel::lookahead_rows`]. `wanted` is the number of rows after which the reader is likely to stop.
-pub(super) fn mark(rel: &mut Rel, wanted: Option<usize>) -> Effects {
-    let wanted_of_input = |position: usize, node: &Node| match node {
-        Node::Limit(counts, _) if counts[0].as_const().is_none_or(|count| !count.is_null()) => {
+/// Sets [`PhysicalPlan::lookahead_rows`]. `wanted` is the number of rows after which the reader is likely to stop.
+pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Subplans) -> Effects {
+    let wanted_of_input = |position: usize, node: &PhysicalNode| match node {
+        PhysicalNode::Limit { counts, .. } if counts[0].as_const().is_none_or(|count| !count.is_null()) => {
             let rows = |count: &Expr| Some(count.as_const()?.as_i64().unwrap_or(0).clamp(0, u16::MAX.into()) as usize);
             Some(counts.iter().map(rows).sum::<Option<usize>>().unwrap_or(UNKNOWN_LIMIT_ROWS))
         }
-        Node::Sort(..) | Node::Aggregate(_) => None,
-        Node::Join(JoinKind::Semi | JoinKind::Anti, _) if position == 1 => Some(1),
+        PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_) => None,
+        PhysicalNode::Join { kind: JoinKind::Semi | JoinKind::Anti, .. } if position == 1 => Some(1),
         _ => wanted,
     };
-    let inputs = rel.inputs.iter_mut().enumerate();
-    let inputs: Vec<_> = inputs.map(|(at, input)| level(|| mark(input, wanted_of_input(at, &rel.node)))).collect();
+    let inputs = plan.inputs.iter_mut().enumerate();
+    let inputs: Vec<_> =
+        inputs.map(|(at, input)| level(|| mark(input, wanted_of_input(at, &plan.node), subplans))).collect();
 
     let (mut traits, mut has_subquery_lookups) = (Traits::default(), false);
-    rel.node.for_each_expr(|expr| {
+    plan.node.for_each_expr(|expr| {
         traits = traits | expr.traits;
-        has_subquery_lookups |= has_lookups(expr);
+        has_subquery_lookups |= has_lookups(expr, subplans);
     });
-    let gains = match rel.node {
-        Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, _) => {
-            makes_lookups(&rel.inputs[1])
+    let gains = match plan.node {
+        PhysicalNode::Join { kind: JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, .. } => {
+            makes_lookups(&plan.inputs[1])
         }
-        Node::Filter(_) | Node::Map(_) => has_subquery_lookups && !traits.has(Traits::SEES_WRITES),
+        PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => {
+            has_subquery_lookups && !traits.has(Traits::SEES_WRITES)
+        }
         _ => false,
     };
     let tolerated = if wanted.is_some() { Effects::None } else { Effects::BeyondLimit };
-    rel.lookahead_rows = match gains && inputs[0] <= tolerated && Shortcut::LookupBatches.is_taken() {
+    plan.lookahead_rows = match gains && inputs[0] <= tolerated && Shortcut::LookupBatches.is_taken() {
         true => wanted.unwrap_or(FIRST_BATCH_ROWS).clamp(1, Shortcut::LookupBatches.batch_rows(FIRST_BATCH_ROWS)),
         false => 0,
     };
 
-    let own = match &rel.node {
-        Node::Cte(cte, _) if cte.traits.has(Traits::VOLATILE | Traits::EFFECTS) => Effects::Visible,
+    let own = match &plan.node {
+        PhysicalNode::Cte { cte, .. } if cte.traits.has(Traits::VOLATILE | Traits::EFFECTS) => Effects::Visible,
         _ if traits.has(Traits::VOLATILE | Traits::EFFECTS) => Effects::Visible,
-        Node::Lock(..) | Node::Step(..) => Effects::BeyondLimit,
+        PhysicalNode::Lock { .. } | PhysicalNode::Step { .. } => Effects::BeyondLimit,
         _ => Effects::None,
     };
     inputs.into_iter().fold(own, Effects::max)

@@ -10,11 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_bind::tree::{
-    Aggregate, ColumnId, Columns, Expr, JoinKind, LockedTable, Op, Probe, Scan, SetKind, SetOperation, SortKey,
-    StepSource, Traits, UserAggregate, Window, WindowCall, WindowFunction,
+    Aggregate, ColumnId, Columns, Expr, JoinKind, LockedTable, Op, SetKind, SortKey, StepSource, Traits, UserAggregate,
+    Window, WindowCall, WindowFunction,
 };
 use sql_catalog::pg_catalog::SystemTable;
 use sql_error::stack::level;
+
+use super::scan::Scan;
 
 /// Identifies an operator within its statement, subplans included. The planner numbers them from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,12 +38,56 @@ pub struct PhysicalPlan {
     pub columns: Vec<ColumnId>,
     /// The estimated number of rows of one run.
     pub rows: f64,
+    /// The estimated cost of one run.
+    pub cost: Cost,
     /// Marks a hash join that may read either input first and whole, and whose order nobody needs.
     pub is_vectorized: bool,
     /// How and where it can run.
     pub modes: modes::Modes,
     /// The number of input rows whose index lookups form the first batch. Zero disables batching.
     pub lookahead_rows: usize,
+}
+
+/// Estimated work, in units of the time that a scan takes for one row.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cost {
+    /// Before the first row.
+    pub startup: f64,
+    /// For all rows, including the startup.
+    pub total: f64,
+    /// The part of the total that later runs save, because they reuse its hash tables.
+    pub shared: f64,
+}
+
+/// The rows of its first input whose keys have given values, from a hash table that is built once for all who ask. A second input,
+/// if there is one, finds the same rows in the table itself.
+#[derive(Clone, Debug)]
+pub struct Probe {
+    /// Over the input.
+    pub keys: Vec<Expr>,
+    /// Over outer columns.
+    pub values: Vec<Expr>,
+    /// The second input reads a part of an index only.
+    pub is_indexed: bool,
+    /// What the first input itself depends on: the table is built anew when one of these changes.
+    pub outer: Vec<ColumnId>,
+}
+
+/// Combines the rows of several inputs.
+#[derive(Clone, Debug)]
+pub struct SetOperation {
+    /// The operation.
+    pub kind: SetKind,
+    /// Whether duplicates are kept.
+    pub all: bool,
+    /// The output columns.
+    pub columns: Vec<ColumnId>,
+    /// The corresponding columns of each input.
+    pub sources: Vec<Vec<ColumnId>>,
+    /// If not empty, the inputs of a UNION ALL are in this order, and are merged. The keys name positions in `columns`.
+    pub merge_order: Vec<SortKey>,
+    /// All rows of an input precede those of the next in that order, so the inputs are read one after another.
+    pub is_consecutive: bool,
 }
 
 /// A materialized WITH query. It runs once, and only as far as it is read.
@@ -136,12 +182,23 @@ pub enum PhysicalNode {
     Probe(Box<Probe>),
     /// Returns a row for each group.
     Aggregate(Box<Aggregate>),
+    /// The same for input in which the rows of each group are adjacent. It has keys, and no grouping sets.
+    GroupAggregate(Box<Aggregate>),
     /// Computes window functions over input that is sorted by partition and order.
     Window(Box<Window>),
     /// Sorts its input.
     Sort {
         /// The order.
         keys: Vec<SortKey>,
+        /// Terms whose sum is the number of rows needed. Empty for all rows.
+        wanted: Vec<Expr>,
+    },
+    /// Sorts each run of rows that agree in the leading keys.
+    IncrementalSort {
+        /// The order.
+        keys: Vec<SortKey>,
+        /// The number of leading keys that the input is sorted by.
+        presorted: usize,
         /// Terms whose sum is the number of rows needed. Empty for all rows.
         wanted: Vec<Expr>,
     },
@@ -180,7 +237,7 @@ macro_rules! each_expr {
             | PhysicalNode::Join { on: list, .. }
             | PhysicalNode::Limit { counts: list, .. } => list.$iter().for_each($visit),
             PhysicalNode::Probe(probe) => probe.keys.$iter().chain(probe.values.$iter()).for_each($visit),
-            PhysicalNode::Aggregate(aggregate) => aggregate
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => aggregate
                 .calls
                 .$iter()
                 .flat_map(|(_, call)| call.args.$iter().chain(call.filter.$iter()))
@@ -211,7 +268,7 @@ impl PhysicalNode {
         let of_window =
             |call: &'a WindowCall| if let WindowFunction::User(user) = &call.function { Some(&**user) } else { None };
         match self {
-            PhysicalNode::Aggregate(aggregate) => {
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => {
                 aggregate.calls.iter().filter_map(|(_, call)| call.user.as_deref()).collect()
             }
             PhysicalNode::Window(window) => window.calls.iter().filter_map(|(_, call)| of_window(call)).collect(),
@@ -237,7 +294,7 @@ impl PhysicalNode {
                 to.extend(list.iter().map(|(id, _)| *id).chain(*number))
             }
             PhysicalNode::Map { values: list } => to.extend(list.iter().map(|(id, _)| *id)),
-            PhysicalNode::Aggregate(aggregate) => {
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => {
                 to.extend(aggregate.calls.iter().map(|(id, _)| *id).chain(aggregate.sets.as_ref().map(|sets| sets.0)));
             }
             PhysicalNode::Window(window) => to.extend(window.calls.iter().map(|(id, _)| *id)),
@@ -257,11 +314,13 @@ impl PhysicalNode {
         match self {
             PhysicalNode::Cte { cte, .. } => to.extend(&cte.outer),
             PhysicalNode::WorkTable { round, .. } => to.extend([round]),
-            PhysicalNode::Aggregate(aggregate) => to.extend(&aggregate.keys),
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => to.extend(&aggregate.keys),
             PhysicalNode::Window(window) => {
                 to.extend(window.order.iter().map(|key| &key.column).chain(&window.partition))
             }
-            PhysicalNode::Sort { keys, .. } => to.extend(keys.iter().map(|key| key.column)),
+            PhysicalNode::Sort { keys, .. } | PhysicalNode::IncrementalSort { keys, .. } => {
+                to.extend(keys.iter().map(|key| key.column))
+            }
             PhysicalNode::Unique { keys: ids } | PhysicalNode::Limit { ties: ids, .. } => to.extend(ids),
             PhysicalNode::Lock { tables, .. } => to.extend(tables.iter().flat_map(|locked| &locked.key)),
             PhysicalNode::SetOperation(set) => to.extend(set.sources.iter().flatten()),
@@ -281,9 +340,63 @@ impl PhysicalPlan {
         PhysicalPlan::new(node, Vec::new())
     }
 
-    /// An operator over this one.
+    /// An operator over this one, with the same estimates.
     pub fn then(self, node: PhysicalNode) -> PhysicalPlan {
-        PhysicalPlan::new(node, vec![self])
+        PhysicalPlan { rows: self.rows, cost: self.cost, ..PhysicalPlan::new(node, vec![self]) }
+    }
+
+    /// Its rows with these columns added.
+    pub fn map(self, values: Vec<(ColumnId, Expr)>) -> PhysicalPlan {
+        if values.is_empty() { self } else { self.then(PhysicalNode::Map { values }) }
+    }
+
+    /// The estimated cost of its first rows.
+    pub(crate) fn cost_of(&self, wanted_rows: f64) -> f64 {
+        self.cost.startup + (self.cost.total - self.cost.startup) * (wanted_rows / self.rows.max(1.0)).min(1.0)
+    }
+
+    /// Lets the sorts that feed it discard all rows beyond the sum of `counts`. Without counts, they keep all rows.
+    pub fn bound_sorts(&mut self, counts: &[Expr]) {
+        let inputs = match &mut self.node {
+            PhysicalNode::Sort { wanted, .. } | PhysicalNode::IncrementalSort { wanted, .. } => {
+                return counts.clone_into(wanted);
+            }
+            PhysicalNode::Map { .. } => &mut self.inputs,
+            PhysicalNode::SetOperation(set) if set.kind == SetKind::Union && set.all => &mut self.inputs,
+            _ => return,
+        };
+        inputs.iter_mut().for_each(|input| level(|| input.bound_sorts(counts)));
+    }
+
+    /// The table that it reads, if it only filters that and computes columns.
+    pub(crate) fn scan_below(&self) -> Option<&Scan> {
+        let mut plan = self;
+        while matches!(plan.node, PhysicalNode::Filter { .. } | PhysicalNode::Map { .. }) {
+            plan = &plan.inputs[0];
+        }
+        if let PhysicalNode::Scan(scan) = &plan.node { Some(scan) } else { None }
+    }
+
+    /// Whether it is certain to return at most one row.
+    pub(crate) fn is_one_row(&self) -> bool {
+        match &self.node {
+            PhysicalNode::Unit => true,
+            PhysicalNode::Values { rows, .. } => rows.len() == 1,
+            PhysicalNode::Scan(scan) => scan.access.is_point(&scan.table),
+            PhysicalNode::Functions { calls, .. } => calls.iter().all(|(_, call)| !call.returns_set()),
+            PhysicalNode::Cte { cte, .. } => level(|| cte.root.is_one_row()),
+            PhysicalNode::Map { .. } | PhysicalNode::Filter { .. } | PhysicalNode::Limit { .. } => {
+                level(|| self.inputs[0].is_one_row())
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether it or one of its inputs has such an expression.
+    pub(crate) fn any_expr(&self, is_such: impl Fn(&Expr) -> bool) -> bool {
+        let mut found = false;
+        self.walk(&mut |plan| plan.node.for_each_expr(|expr| found = found || is_such(expr)));
+        found
     }
 
     /// Its rows for which all of these hold.
@@ -313,6 +426,8 @@ impl PhysicalPlan {
             | PhysicalNode::Map { .. }
             | PhysicalNode::Sort { .. }
             | PhysicalNode::Limit { .. }
+            | PhysicalNode::IncrementalSort { .. }
+            | PhysicalNode::GroupAggregate(_)
             | PhysicalNode::Aggregate(_) => rel.inputs.first(),
             PhysicalNode::Probe(probe) if probe.is_indexed => rel.inputs.get(1),
             _ => None,

@@ -11,9 +11,10 @@
 //!
 //! Source: the effect of PostgreSQL's subquery pull-up.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Node, Op, Rel, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Op, Traits};
 use sql_error::stack::level;
 
+use super::plan::{PhysicalNode, PhysicalPlan};
 use crate::logical::conditions::is_leakproof;
 use crate::logical::with_type;
 
@@ -49,56 +50,61 @@ impl Allowed<'_> {
 }
 
 /// Rewrites a query and its outputs. All its columns stay available, so it must be pruned afterwards.
-pub(super) fn postpone_columns(rel: &mut Rel, outputs: &mut [Expr]) {
-    let postponed = lift(rel, Allowed::All);
+pub(super) fn postpone_columns(plan: &mut PhysicalPlan, outputs: &mut [Expr]) {
+    let postponed = lift(plan, Allowed::All);
     for output in outputs.iter_mut().filter(|output| !output.is_leaf()) {
         substitute(output, &postponed);
     }
-    compute(rel, postponed);
+    compute(plan, postponed);
 }
 
 /// Removes the columns from a tree that its parent is to compute.
-fn lift(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
-    let mut postponed = level(|| match rel.node {
-        Node::Filter(_) => lift_filter(rel, allowed),
-        Node::Map(_) => lift_map(rel),
+fn lift(plan: &mut PhysicalPlan, allowed: Allowed<'_>) -> Postponed {
+    let mut postponed = level(|| match plan.node {
+        PhysicalNode::Filter { .. } => lift_filter(plan, allowed),
+        PhysicalNode::Map { .. } => lift_map(plan),
         // The rows beyond a limit are discarded, as they are if an index provides the order.
-        Node::Sort(_, ref needed) if !needed.is_empty() => lift_input(rel, Allowed::All),
-        Node::Join(kind, _) => lift_join(rel, kind),
-        Node::Probe(_) => lift_probe(rel, allowed),
+        PhysicalNode::Sort { ref wanted, .. } | PhysicalNode::IncrementalSort { ref wanted, .. }
+            if !wanted.is_empty() =>
+        {
+            lift_input(plan, Allowed::All)
+        }
+        PhysicalNode::Join { kind, .. } => lift_join(plan, kind),
+        PhysicalNode::Probe(_) => lift_probe(plan, allowed),
         _ => {
-            for input in &mut rel.inputs {
+            for input in &mut plan.inputs {
                 let postponed = lift(input, Allowed::All);
-                if matches!(rel.node, Node::Aggregate(_)) {
-                    rel.node.for_each_expr_mut(|expr| _ = substitute(expr, &postponed));
+                if matches!(plan.node, PhysicalNode::Aggregate(_) | PhysicalNode::GroupAggregate(_)) {
+                    plan.node.for_each_expr_mut(|expr| _ = substitute(expr, &postponed));
                 }
                 compute(input, postponed);
             }
             Vec::new()
         }
     });
-    compute(rel, postponed.extract_if(.., |(_, expr)| !allowed.includes(expr)).collect());
+    compute(plan, postponed.extract_if(.., |(_, expr)| !allowed.includes(expr)).collect());
     postponed
 }
 
-fn lift_filter(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
+fn lift_filter(plan: &mut PhysicalPlan, allowed: Allowed<'_>) -> Postponed {
     // The executor recognizes a hash join by a probe directly below the join's conditions.
-    let is_of_join = matches!(rel.inputs[0].node, Node::Probe(_));
-    let postponed = lift_input(rel, if is_of_join { allowed } else { Allowed::All });
+    let is_of_join = matches!(plan.inputs[0].node, PhysicalNode::Probe(_));
+    let postponed = lift_input(plan, if is_of_join { allowed } else { Allowed::All });
 
-    if let (Node::Filter(upper), Node::Filter(lower)) = (&mut rel.node, &mut rel.inputs[0].node)
+    if let (PhysicalNode::Filter { conditions: upper }, PhysicalNode::Filter { conditions: lower }) =
+        (&mut plan.node, &mut plan.inputs[0].node)
         && !postponed.is_empty()
         && upper.iter().all(|condition| !condition.traits.has(Traits::WAITS | Traits::VOLATILE))
     {
         lower.append(upper);
-        *rel = rel.inputs.remove(0);
+        *plan = PhysicalPlan { rows: plan.rows, ..plan.inputs.remove(0) };
     }
     postponed
 }
 
-fn lift_map(rel: &mut Rel) -> Postponed {
-    let mut postponed = lift_input(rel, Allowed::All);
-    let Node::Map(list) = &mut rel.node else { return postponed };
+fn lift_map(plan: &mut PhysicalPlan) -> Postponed {
+    let mut postponed = lift_input(plan, Allowed::All);
+    let PhysicalNode::Map { values: list } = &mut plan.node else { return postponed };
 
     // Columns keep their order if one has effects or uses another.
     let own: Columns = list.iter().map(|(id, _)| *id).collect();
@@ -106,13 +112,13 @@ fn lift_map(rel: &mut Rel) -> Postponed {
         postponed.extend(list.extract_if(.., |(_, expr)| is_worth_postponing(expr)));
     }
     if list.is_empty() {
-        *rel = rel.inputs.remove(0);
+        *plan = plan.inputs.remove(0);
     }
     postponed
 }
 
-fn lift_join(rel: &mut Rel, kind: JoinKind) -> Postponed {
-    let [left, right] = &mut rel.inputs[..] else { return Vec::new() };
+fn lift_join(plan: &mut PhysicalPlan, kind: JoinKind) -> Postponed {
+    let [left, right] = &mut plan.inputs[..] else { return Vec::new() };
     // A set-returning function would multiply the evaluations.
     let passes_left = !matches!(kind, JoinKind::Full | JoinKind::Expand);
     let mut postponed = lift(left, if passes_left { Allowed::All } else { Allowed::Nothing });
@@ -133,14 +139,14 @@ fn lift_join(rel: &mut Rel, kind: JoinKind) -> Postponed {
 }
 
 /// Both inputs of a probe must give the same columns.
-fn lift_probe(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
+fn lift_probe(plan: &mut PhysicalPlan, allowed: Allowed<'_>) -> Postponed {
     let mut keys = Columns::new();
-    rel.node.add_used(&mut keys);
-    let lifted: Vec<Postponed> = rel.inputs.iter_mut().map(|input| lift(input, allowed)).collect();
+    plan.node.add_used(&mut keys);
+    let lifted: Vec<Postponed> = plan.inputs.iter_mut().map(|input| lift(input, allowed)).collect();
     let mut common = lifted[0].clone();
     common.retain(|column| !keys.contains(&column.0) && lifted.iter().all(|own| own.contains(column)));
 
-    for (input, mut own) in rel.inputs.iter_mut().zip(lifted) {
+    for (input, mut own) in plan.inputs.iter_mut().zip(lifted) {
         own.retain(|(id, _)| common.iter().all(|(passed, _)| passed != id));
         compute(input, own);
     }
@@ -148,13 +154,13 @@ fn lift_probe(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
 }
 
 /// Lifts columns through an operator with one input, except those that its subqueries refer to.
-fn lift_input(rel: &mut Rel, allowed: Allowed<'_>) -> Postponed {
-    let mut postponed = lift(&mut rel.inputs[0], allowed);
+fn lift_input(plan: &mut PhysicalPlan, allowed: Allowed<'_>) -> Postponed {
+    let mut postponed = lift(&mut plan.inputs[0], allowed);
     if !postponed.is_empty() {
-        rel.node.for_each_expr_mut(|expr| _ = substitute(expr, &postponed));
+        plan.node.for_each_expr_mut(|expr| _ = substitute(expr, &postponed));
         let mut used = Columns::new();
-        rel.node.add_used(&mut used);
-        compute(&mut rel.inputs[0], postponed.extract_if(.., |(id, _)| used.contains(id)).collect());
+        plan.node.add_used(&mut used);
+        compute(&mut plan.inputs[0], postponed.extract_if(.., |(id, _)| used.contains(id)).collect());
     }
     postponed
 }
@@ -168,13 +174,15 @@ fn is_worth_postponing(expr: &Expr) -> bool {
 }
 
 /// Has a tree give these columns.
-fn compute(rel: &mut Rel, columns: Postponed) {
-    match &mut rel.node {
+fn compute(plan: &mut PhysicalPlan, columns: Postponed) {
+    match &mut plan.node {
         _ if columns.is_empty() => {}
-        Node::Map(list) if !columns.iter().any(|(_, expr)| expr.uses(|id| list.iter().any(|(own, _)| *own == id))) => {
+        PhysicalNode::Map { values: list }
+            if !columns.iter().any(|(_, expr)| expr.uses(|id| list.iter().any(|(own, _)| *own == id))) =>
+        {
             list.extend(columns);
         }
-        _ => *rel = std::mem::take(rel).map(columns),
+        _ => *plan = std::mem::take(plan).map(columns),
     }
 }
 

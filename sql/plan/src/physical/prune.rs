@@ -1,40 +1,49 @@
 //! Which columns each operator must give. What nobody uses is not computed, not decoded and not kept.
 
-use sql_bind::tree::{Columns, Expr, Node, Rel};
+use sql_bind::tree::{Columns, Expr};
 use sql_error::stack::level;
 
+use super::plan::{PhysicalNode, PhysicalPlan};
+
+/// Removes unused columns, and sets [`PhysicalPlan::columns`].
+pub(super) fn prune_columns(plan: &mut PhysicalPlan, outputs: &[Expr]) {
+    let mut needed = Columns::new();
+    outputs.iter().for_each(|output| output.for_each_column(|id| _ = needed.insert(id)));
+    prune(plan, &needed);
+}
+
 /// `needed` may name columns of other operators too.
-pub(super) fn prune(rel: &mut Rel, needed: &Columns) {
-    match &mut rel.node {
-        Node::Map(list) => list.retain(|(id, expr)| needed.contains(id) || expr.is_volatile()),
-        Node::Aggregate(aggregate) => aggregate
+fn prune(plan: &mut PhysicalPlan, needed: &Columns) {
+    match &mut plan.node {
+        PhysicalNode::Map { values: list } => list.retain(|(id, expr)| needed.contains(id) || expr.is_volatile()),
+        PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => aggregate
             .calls
             .retain(|(id, call)| needed.contains(id) || call.args.iter().chain(&call.filter).any(Expr::is_volatile)),
         _ => {}
     }
-    if matches!(&rel.node, Node::Map(list) if list.is_empty()) {
-        *rel = rel.inputs.remove(0);
-        return level(|| prune(rel, needed));
+    if matches!(&plan.node, PhysicalNode::Map { values: list } if list.is_empty()) {
+        *plan = plan.inputs.remove(0);
+        return level(|| prune(plan, needed));
     }
     let mut columns = Vec::new();
-    if let Node::SetOperation(set) = &rel.node {
-        for (input, sources) in rel.inputs.iter_mut().zip(&set.sources) {
+    if let PhysicalNode::SetOperation(set) = &plan.node {
+        for (input, sources) in plan.inputs.iter_mut().zip(&set.sources) {
             level(|| prune(input, &sources.iter().copied().collect()));
         }
-    } else if !rel.inputs.is_empty() {
+    } else if !plan.inputs.is_empty() {
         let mut below = needed.clone();
-        rel.node.add_used(&mut below);
-        if let [_, second] = &mut rel.inputs[..] {
+        plan.node.add_used(&mut below);
+        if let [_, second] = &mut plan.inputs[..] {
             level(|| prune(second, &below));
-            if matches!(rel.node, Node::Join(..)) {
+            if matches!(plan.node, PhysicalNode::Join { .. }) {
                 below.extend(second.outer());
                 columns.extend(&second.columns);
             }
         }
-        level(|| prune(&mut rel.inputs[0], &below));
-        columns.extend(&rel.inputs[0].columns);
+        level(|| prune(&mut plan.inputs[0], &below));
+        columns.extend(&plan.inputs[0].columns);
     }
-    rel.node.add_defined(&mut columns);
+    plan.node.add_defined(&mut columns);
     columns.retain(|id| needed.contains(id));
-    rel.columns = columns;
+    plan.columns = columns;
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_bind::tree::{JoinKind, SetKind};
+use sql_bind::tree::{self, JoinKind, SetKind};
 use sql_catalog::Table;
 use sql_plan::physical::{Access, Equal, Path, PhysicalNode, PhysicalPlan, Scan};
 
@@ -12,7 +12,7 @@ use crate::report::{PlanNode, Property};
 
 impl Printer<'_, '_> {
     pub(super) fn describe(&self, rel: &PhysicalPlan, is_vectorized: bool) -> PlanNode {
-        let mut node = match &rel.node {
+        let node = match &rel.node {
             PhysicalNode::Scan(scan) => return self.describe_scan(scan),
             PhysicalNode::Mutation(mutation) => return self.describe_mutation(rel, mutation),
             PhysicalNode::System { table, .. } => PlanNode::new("Seq Scan").on(table.name),
@@ -34,12 +34,16 @@ impl Printer<'_, '_> {
             PhysicalNode::Aggregate(_) => {
                 PlanNode::new("Aggregate").titled("HashAggregate".into()).with("Strategy", "Hashed")
             }
+            PhysicalNode::GroupAggregate(_) => {
+                PlanNode::new("Aggregate").titled("GroupAggregate".into()).with("Strategy", "Sorted")
+            }
+            PhysicalNode::IncrementalSort { .. } => PlanNode::new("Incremental Sort"),
             PhysicalNode::Window(_) => PlanNode::new("WindowAgg"),
             PhysicalNode::Sort { .. } => PlanNode::new("Sort"),
             PhysicalNode::Unique { .. } => PlanNode::new("Unique"),
             PhysicalNode::Limit { .. } => PlanNode::new("Limit"),
             PhysicalNode::SetOperation(set) => match set.kind {
-                SetKind::Union if !set.merge_order.is_empty() => PlanNode::new("Merge Append"),
+                SetKind::Union if !set.merge_order.is_empty() && !set.is_consecutive => PlanNode::new("Merge Append"),
                 SetKind::Union => PlanNode::new("Append"),
                 SetKind::Recursive(_) => PlanNode::new("Recursive Union"),
                 kind => {
@@ -51,6 +55,10 @@ impl Printer<'_, '_> {
                 }
             },
         };
+        self.with_details(node, rel, is_vectorized)
+    }
+
+    fn with_details(&self, mut node: PlanNode, rel: &PhysicalPlan, is_vectorized: bool) -> PlanNode {
         match &rel.node {
             PhysicalNode::Functions { calls, .. } => {
                 node.detail("Function Call", self.list(calls.iter().map(|(_, call)| call), ", "))
@@ -65,9 +73,16 @@ impl Printer<'_, '_> {
                     format!("({}) = ({})", self.list(&probe.keys, ", "), self.list(&probe.values, ", ")),
                 );
             }
-            PhysicalNode::Aggregate(aggregate) if !aggregate.keys.is_empty() => {
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate)
+                if !aggregate.keys.is_empty() =>
+            {
                 node.details
                     .push(("Group Key", Property::List(aggregate.keys.iter().map(|id| self.column(*id)).collect())));
+            }
+            PhysicalNode::IncrementalSort { keys, presorted, .. } => {
+                let leading = keys[..*presorted].iter().map(|key| self.column(key.column));
+                node.details.push(("Sort Key", Property::List(keys.iter().map(|key| self.sort_key(*key)).collect())));
+                node.details.push(("Presorted Key", Property::List(leading.collect())));
             }
             PhysicalNode::Sort { keys, .. } => {
                 node.details.push(("Sort Key", Property::List(keys.iter().map(|key| self.sort_key(*key)).collect())));
@@ -77,7 +92,7 @@ impl Printer<'_, '_> {
         node
     }
 
-    fn describe_scan(&self, Scan { table, access, .. }: &Scan) -> PlanNode {
+    fn describe_scan(&self, Scan { source: tree::Scan { table, .. }, access }: &Scan) -> PlanNode {
         let mut node = match &access.paths[..] {
             [] => PlanNode::new("Result"),
             [only] if only.index.is_none() && only.is_whole() && !access.reverse => {

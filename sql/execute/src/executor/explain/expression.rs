@@ -24,7 +24,7 @@ impl Printer<'_, '_> {
                 .iter()
                 .map(|id| (*id, format!("{}.{}", table.name, table.columns[id - first].name)))
                 .collect(),
-            PhysicalNode::Aggregate(aggregate) => aggregate
+            PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => aggregate
                 .calls
                 .iter()
                 .map(|(id, call)| {

@@ -115,13 +115,15 @@ impl Pipeline {
         let exprs = |list: &[WireExpr]| list.iter().map(WireExpr::to_expr).collect::<Result<Vec<_>>>();
         Ok(match step {
             PipelineStep::Scan => PhysicalNode::Scan(Box::new(Scan {
-                table: table.clone(),
-                first: self.first,
-                statistics: None,
                 access: Access::default(),
-                virtual_columns: Arc::default(),
-                generated_region: None,
-                membership: None,
+                source: sql_bind::tree::Scan {
+                    table: table.clone(),
+                    first: self.first,
+                    statistics: None,
+                    virtual_columns: Arc::default(),
+                    generated_region: None,
+                    membership: None,
+                },
             })),
             PipelineStep::Filter(conditions) => PhysicalNode::Filter { conditions: exprs(conditions)? },
             PipelineStep::Map(list) => PhysicalNode::Map {

@@ -95,14 +95,7 @@ fn lift_limit(lock: &mut PhysicalPlan) {
         _ => return,
     }
     std::mem::swap(&mut lock.node, &mut limit.node);
-
-    let mut below = &mut limit.inputs[0];
-    while matches!(below.node, PhysicalNode::Map { .. }) {
-        below = &mut below.inputs[0];
-    }
-    if let PhysicalNode::Sort { wanted: needed, .. } = &mut below.node {
-        needed.clear();
-    }
+    limit.inputs[0].bound_sorts(&[]);
 }
 
 /// The most rows that a limit or a lock can return, if that is known.

@@ -110,13 +110,13 @@ impl<'a, 'p> Prefetch<'a, 'p> {
                     let rows = level_async(self.operator(&rel.inputs[0], outer, needs_input)).await?;
                     if needs_input { self.consume(rel, rows, needs_rows).await } else { Ok(rows) }
                 }
-                PhysicalNode::Sort { wanted: needed, .. } => {
+                PhysicalNode::Sort { wanted: needed, .. } | PhysicalNode::IncrementalSort { wanted: needed, .. } => {
                     level_async(self.operator(&rel.inputs[0], outer, needs_rows && needed.is_empty())).await
                 }
                 PhysicalNode::Limit { .. } | PhysicalNode::Unique { .. } | PhysicalNode::Window(_) => {
                     level_async(self.operator(&rel.inputs[0], outer, needs_rows)).await
                 }
-                PhysicalNode::Aggregate(_) | PhysicalNode::SetOperation(_) => {
+                PhysicalNode::Aggregate(_) | PhysicalNode::GroupAggregate(_) | PhysicalNode::SetOperation(_) => {
                     for input in &rel.inputs {
                         level_async(self.operator(input, outer, false)).await?;
                     }

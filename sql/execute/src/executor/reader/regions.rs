@@ -11,6 +11,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kv_types::keys::prefix_end;
+use sql_bind::tree;
 use sql_catalog::Table;
 use sql_plan::physical::Scan;
 use txn::KeyValue;
@@ -33,7 +34,7 @@ pub(super) struct RegionSearch<'p> {
 impl<'p> RegionSearch<'p> {
     /// Puts the spans that differ only in their region next to each other, and takes out those that can wait.
     pub fn begin(scan: &'p Scan, spans: &mut Vec<Span>, running: &Running) -> Self {
-        let Scan { table, access, .. } = scan;
+        let Scan { source: tree::Scan { table, .. }, access } = scan;
         spans.sort_by(|one, other| within_region(table, one).cmp(&within_region(table, other)));
 
         let mut remote = Vec::new();

@@ -1,0 +1,92 @@
+//! Which expressions may fail, and the order of conditions that follows from that.
+
+use sql_bind::tree::{Expr, Op, Traits};
+use sql_error::stack::level;
+use sql_types::PgType;
+
+/// The cost of a routine or a subquery, in built-in operations.
+const WAITING_COST: usize = 100;
+
+/// Whether an expression may fail for some rows and not for others. Such an expression must not be evaluated for rows that
+/// its query excludes.
+pub(crate) fn may_fail(expr: &Expr) -> bool {
+    match expr.op {
+        // The row decides whether a branch is evaluated, and operands hide the columns that they stand for.
+        Op::Case | Op::Coalesce | Op::Let | Op::Any => {
+            let mut is_safe = true;
+            expr.walk(&mut |part| is_safe &= is_total(part));
+            !is_safe && expr.uses(|_| true)
+        }
+        _ if is_total(expr) => expr.args.iter().any(|arg| level(|| may_fail(arg))),
+        _ => expr.uses(|_| true),
+    }
+}
+
+/// Puts the cheapest conditions first, as PostgreSQL does. Unlike there, one that may fail stays behind all that precede it.
+pub(crate) fn order_by_cost(conditions: &mut Vec<Expr>) {
+    if conditions.len() < 2 {
+        return;
+    }
+
+    let mut highest = 0;
+    let mut ranked = Vec::from_iter(conditions.drain(..).map(|condition| {
+        let own = if condition.uses(|_| true) { cost(&condition).max(1) } else { 1 };
+        highest = highest.max(own);
+        let stays = condition.traits.has(Traits::WAITS | Traits::VOLATILE) || may_fail(&condition);
+        (if stays { highest } else { own }, condition)
+    }));
+    ranked.sort_by_key(|(rank, _)| *rank);
+    conditions.extend(ranked.into_iter().map(|(_, condition)| condition));
+}
+
+/// The number of operators and functions that PostgreSQL would call.
+fn cost(expr: &Expr) -> usize {
+    let mut sum = 0;
+    expr.walk(&mut |part| {
+        sum += match &part.op {
+            Op::Routine(_) | Op::Subquery(_) | Op::Effect(_) => WAITING_COST,
+            Op::Cast(_) if is_total(part) => 0,
+            // A conversion through text calls an output function and an input function.
+            Op::Cast(_) => 2,
+            Op::Call(_) => usize::from(part.as_ordered().is_none()),
+            Op::Arithmetic(_) | Op::Negate | Op::Compare(_) | Op::CompareRows(_) | Op::Distinct => 1,
+            Op::In { .. } | Op::Any | Op::Constrain(_) => 1,
+            _ => 0,
+        }
+    });
+    sum
+}
+
+/// Whether the topmost operation has a result for all arguments. An invalid pattern does not count if all rows share it.
+fn is_total(expr: &Expr) -> bool {
+    let takes = |is_such: fn(PgType) -> bool| expr.args.iter().all(|arg| is_such(arg.ty.base));
+    match &expr.op {
+        Op::Const(_) | Op::Column(_) | Op::Param(_) | Op::Operand(_) | Op::Field(_) => true,
+        Op::Compare(_) | Op::CompareRows(_) | Op::Distinct | Op::In { .. } | Op::Any => true,
+        Op::And | Op::Or | Op::Not | Op::IsNull | Op::FieldsAreNull(_) | Op::Is(_) => true,
+        Op::Case | Op::Coalesce | Op::Let => true,
+        Op::Cast(_) => expr.ty.typmod < 0 && is_widening(expr.args[0].ty.base, expr.ty.base),
+        Op::Call(function) => match (function.name, &expr.args[..]) {
+            ("lower" | "upper" | "length" | "btrim" | "starts_with" | "||" | "now", _) => takes(PgType::is_string),
+            ("~~" | "~~*" | "~" | "~*", [_, pattern]) => {
+                takes(PgType::is_string) && matches!(pattern.op, Op::Const(_) | Op::Param(_))
+            }
+            ("->" | "->>" | "#>" | "#>>" | "?" | "jsonb_typeof", [value, ..]) => value.ty.base == PgType::Jsonb,
+            ("@>" | "<@" | "&&", _) => takes(|ty| ty == PgType::Jsonb || ty.element().is_some_and(PgType::is_string)),
+            ("@@", _) => takes(|ty| matches!(ty, PgType::TsVector | PgType::TsQuery)),
+            _ => expr.as_sort_key().is_some(),
+        },
+        _ => false,
+    }
+}
+
+fn is_widening(from: PgType, to: PgType) -> bool {
+    use PgType::{Bpchar, Float4, Float8, Int2, Int4, Int8, Numeric, Text, Uuid, Varchar};
+    matches!(
+        (from, to),
+        (Int2 | Int4, Int4)
+            | (Int2 | Int4 | Int8, Int8 | Numeric | Float8 | Text)
+            | (Float4, Float8)
+            | (Text | Varchar | Bpchar | Uuid, Text | Varchar)
+    )
+}

@@ -1,0 +1,331 @@
+//! The one chooser of access paths: which index a scan reads, and which part of it.
+//!
+//! ```text
+//!   a = $1 + 1    a IN (…)    a = ANY ($1)    a IN (SELECT …)    a IS NULL      fix a column
+//!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'                                bound the next
+//!   a @> $1    a && $1    a ? $1    a ?| $1    a ?& $1    a LIKE $1    a % $1   search an inverted index
+//!   … OR …                                                                      a path for each side
+//! ```
+//!
+//! A value is any expression that is not volatile and does not use the table. An integer column that is compared as a numeric, and
+//! a date that is compared as a timestamp, still use their index: the value is rounded when the scan starts.
+//!
+//! An expression that an index has counts as a column. A partial index is read only where its predicate follows from the conditions.
+//!
+//! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
+
+mod regions;
+mod search;
+
+use shortcuts::Shortcut;
+use sql_bind::tree::{Comparison, Expr, Op, Scan, SubqueryKind, Traits};
+use sql_catalog::{ColumnStatistics, IndexColumn};
+use sql_types::{Datum, PgType};
+
+use super::estimate::rows_of_path;
+use super::scan::{Access, Bound, Equal, Path, SearchOperator};
+
+/// A path is left for another when it reads so many times as many rows, and so many more.
+const OVERRULED_FACTOR: f64 = 10.0;
+const OVERRULED_ROWS: f64 = 100.0;
+
+/// A secondary index that leads to so many rows, and to this fraction of its table, is slower than to read all of that.
+const WIDE_ROWS: f64 = 1_000.0;
+const WIDE_FRACTION: f64 = 0.1;
+
+/// Chooses for a scan under these conditions, and takes those away that hold for all rows which it then finds.
+pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
+    if conditions.iter().any(|condition| condition.as_const().is_some()) {
+        // Those that are true are gone.
+        return Access { paths: Vec::new(), ..Access::default() };
+    }
+    let all: Vec<&Expr> = conditions.iter().collect();
+    let (path, exact) = best_path(scan, &all);
+    for or in all.iter().filter(|condition| condition.op == Op::Or && !path.is_unique(&scan.table)) {
+        let narrower = |arm: &Expr| {
+            let parts = if arm.op == Op::And { &arm.args[..] } else { std::slice::from_ref(arm) };
+            let (of_arm, _) = best_path(scan, &parts.iter().chain(all.iter().copied()).collect::<Vec<_>>());
+            (score(scan, &of_arm) > score(scan, &path)).then_some(of_arm)
+        };
+        if let Some(paths) = or.args.iter().map(narrower).collect()
+            && Shortcut::IndexUnion.is_taken()
+        {
+            return Access { paths, ..Access::default() };
+        }
+    }
+    by_path(scan, path, &exact, conditions)
+}
+
+/// As [`choose`], for one index that may have a useful order. `None` if it may lack some of the rows.
+pub(super) fn along(scan: &Scan, index: Option<usize>, conditions: &mut Vec<Expr>) -> Option<Access> {
+    let all = Vec::from_iter(conditions.iter());
+    if index.map(|at| &scan.table.indexes[at]).is_some_and(|index| index.is_inverted() || !scan.is_covered(index, &all))
+    {
+        return None;
+    }
+    let (path, exact) = path_along(scan, index, &all);
+    Some(by_path(scan, path, &exact, conditions))
+}
+
+/// Whether a path fixes and bounds all columns that another does.
+pub(super) fn is_as_narrow(scan: &Scan, path: &Path, other: &Path) -> bool {
+    let narrowed = |path: &Path| {
+        let count = path.equal.len() + usize::from(path.bounds.iter().any(|bound| !matches!(bound, Bound::NotNull)));
+        let parts = path.index_in(&scan.table).columns.iter().take(count);
+        parts.skip(usize::from(matches!(path.equal[..], [Equal::Region(None), ..]))).map(|part| part.column_id)
+    };
+    !other.is_search() && narrowed(other).all(|id| narrowed(path).any(|own| own == id))
+}
+
+/// Removes the conditions at the `exact` positions, unless the path's rows must be tested again.
+fn by_path(scan: &Scan, path: Path, exact: &[usize], conditions: &mut Vec<Expr>) -> Access {
+    let is_rechecked =
+        exact.is_empty() || is_wide(scan, &path) || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
+    let mut places = 0..;
+    let implied = conditions
+        .extract_if(.., |_| !is_rechecked && places.next().is_some_and(|place| exact.contains(&place)))
+        .collect();
+    Access { paths: vec![path], is_rechecked, implied, ..Access::default() }
+}
+
+/// Keys are computed before any condition is tested. This makes them NULL where a condition without columns rules out all
+/// rows, since they may fail then: `$1 <> '' AND id = $1::int`.
+pub(super) fn guard(access: &mut Access, conditions: &[Expr]) {
+    let is_guard = |test: &&Expr| !test.uses(|_| true) && !test.traits.has(Traits::WAITS | Traits::VOLATILE);
+    let guards = Vec::from_iter(conditions.iter().filter(is_guard).cloned());
+    if guards.is_empty() {
+        return;
+    }
+
+    let guard = Expr::connect(Op::And, guards);
+    let wrap = |key: &mut Expr| {
+        if !key.is_leaf() {
+            let null = Expr::constant(Datum::Null, key.ty.clone());
+            *key = Expr::new(Op::Case, vec![guard.clone(), key.clone(), null], key.ty.clone());
+        }
+    };
+    for path in &mut access.paths {
+        for equal in &mut path.equal {
+            if let Equal::Value(key) | Equal::Any(key) = equal {
+                wrap(key);
+            }
+        }
+        for bound in &mut path.bounds {
+            match bound {
+                Bound::Compare(_, keys) => keys.iter_mut().for_each(wrap),
+                Bound::Like(key) | Bound::Search(.., key) => wrap(key),
+                Bound::NotNull => {}
+            }
+        }
+    }
+}
+
+/// Whether a path is certain to lead through a secondary index to much of its table. Its conditions are tested again, so that it can be
+/// given up where its order is of no use.
+pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
+    let is_known = |value: &Expr| value.as_const().is_some();
+    let is_fixed = |equal: &Equal| match equal {
+        Equal::Value(value) | Equal::Any(value) | Equal::Rows(value) => is_known(value),
+        Equal::Null | Equal::Region(_) => true,
+    };
+    let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
+
+    // Counts alone cannot tell a rare value or a short range from an average one.
+    let is_guessed = |(at, part): (usize, &IndexColumn)| {
+        let column = scan.table.column_by_id(part.column_id).and_then(|column| table.column(column));
+        !matches!(path.equal.get(at), Some(Equal::Null | Equal::Region(_)))
+            && column.is_some_and(ColumnStatistics::lacks_values)
+    };
+    let is_bounded = |bound: &Bound| match bound {
+        Bound::Compare(_, values) => values.iter().all(is_known),
+        Bound::Search(column, _, value) => {
+            is_known(value) && !is_guessed((path.equal.len(), &path.index_in(&scan.table).declared_columns()[*column]))
+        }
+        Bound::Like(_) | Bound::NotNull => false,
+    };
+    let used_columns = path.equal.len() + usize::from(!path.bounds.is_empty() && !path.is_search());
+
+    path.equal.iter().all(is_fixed)
+        && !path.index_in(&scan.table).columns.iter().take(used_columns).enumerate().any(is_guessed)
+        && path.bounds.iter().all(is_bounded)
+        && rows_of_path(scan, path).is_some_and(|rows| rows >= WIDE_ROWS.max(WIDE_FRACTION * table.rows as f64))
+}
+
+/// The whole table, or as much of it as lies in the regions of a path.
+pub(super) fn whole_table(scan: &Scan, path: &Path) -> Access {
+    let region = path.equal.first().filter(|first| scan.table.is_regional() && !matches!(first, Equal::Region(None)));
+    Access { paths: vec![Path { equal: Vec::from_iter(region.cloned()), ..Path::default() }], ..Access::default() }
+}
+
+/// The narrowest path, and the places of the conditions that it says exactly.
+fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
+    let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
+        _ if scan.table.indexes[index].has_outdated_keys() || scan.table.indexes[index].is_invalid => None,
+        true if scan.table.has_deep_jsonb(&scan.table.indexes[index]) => None,
+        true => search::path(scan, index, conditions).map(|path| (path, Vec::new())),
+        false => Some(path_along(scan, Some(index), conditions)),
+    });
+    secondary.fold(path_along(scan, None, conditions), |best, next| {
+        let is_narrower = score(scan, &next.0) > score(scan, &best.0) && !overrules(scan, &best.0, &next.0);
+        let is_better = is_narrower || overrules(scan, &next.0, &best.0);
+        if is_better && Shortcut::SecondaryIndexes.is_taken() { next } else { best }
+    })
+}
+
+fn overrules(scan: &Scan, one: &Path, other: &Path) -> bool {
+    let rows = rows_of_path(scan, one).zip(rows_of_path(scan, other));
+    !other.is_unique(&scan.table) && rows.is_some_and(|(one, other)| one * OVERRULED_FACTOR + OVERRULED_ROWS < other)
+}
+
+fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool, bool) {
+    // A region narrows all indexes alike.
+    let columns = path.equal_within_region(&scan.table);
+    let has_region = columns.len() < path.equal.len() && !matches!(path.equal[0], Equal::Region(None));
+    let single = columns.iter().filter(|equal| matches!(equal, Equal::Value(_))).count();
+    let nulls = columns.iter().filter(|equal| matches!(equal, Equal::Null)).count();
+    let is_partial = path.index_in(&scan.table).predicate.is_some();
+    // A search counts as a list of values does, unless it only bounds ordered columns.
+    let is_selective = |bound: &Bound| {
+        use SearchOperator::{AnyOf, Compare, Symbol};
+        matches!(bound, Bound::Search(_, Symbol(_) | AnyOf | Compare(Comparison::Equal), _))
+    };
+    let fixed = columns.len() - nulls + usize::from(path.bounds.iter().any(is_selective));
+    (path.is_unique(&scan.table), fixed, single, path.bounds.len().min(2) + nulls, is_partial, has_region)
+}
+
+fn path_along(scan: &Scan, index: Option<usize>, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    match scan.table.is_regional() {
+        true => regions::path_along(scan, index, conditions),
+        false => extend_path(scan, Path { index, ..Path::default() }, conditions),
+    }
+}
+
+/// Fixes and bounds the next columns of a path.
+fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<usize>) {
+    let (given, mut exact) = (path.equal.len(), Vec::new());
+    let index = path.index_in(&scan.table);
+    let parts = &index.columns[..scan.table.searchable_columns(index)];
+    for (at, part) in parts.iter().enumerate().skip(given) {
+        let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
+        let found =
+            conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
+        // Two lists would multiply.
+        let found = found
+            .min_by_key(|(_, (equal, _))| is_list(equal))
+            .filter(|(_, (equal, _))| !is_list(equal) || !path.equal[given..].iter().any(is_list));
+        let Some((place, (equal, is_exact))) = found else {
+            // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.
+            let is_short = |part: &IndexColumn| {
+                scan.table
+                    .column_by_id(part.column_id)
+                    .is_some_and(|column| column.ty.is_integer() || column.ty.category() == 'D')
+            };
+            let may_be_exact = parts[given..=at].iter().all(is_short) && !path.equal[given..].iter().any(is_list);
+            for (place, condition) in conditions.iter().enumerate() {
+                let Some(bound) = bound(scan, &parts[at..], condition) else { continue };
+                path.bounds.push(bound);
+                exact.extend((may_be_exact && compares_as_it_is(scan, part, condition)).then_some(place));
+            }
+            break;
+        };
+        path.equal.push(equal);
+        exact.extend(is_exact.then_some(place));
+    }
+    (path, exact)
+}
+
+/// Whether an expression is a column of an index: with the keys that it has (`true`), which integers of all widths share, or under a cast
+/// that only keeps their order.
+fn as_key(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
+    match expr.as_sort_key() {
+        Some((value, collator)) => as_value(scan, part, value).filter(|_| part.collation.collator == Some(collator)),
+        // Identical strings have equal keys under every collation.
+        None => as_value(scan, part, expr).map(|is_exact| is_exact && part.collation.equality().is_none()),
+    }
+}
+
+/// Like [`as_key`], without regard to collations.
+fn as_value(scan: &Scan, part: &IndexColumn, expr: &Expr) -> Option<bool> {
+    use PgType::{Date, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, TimestampTz, Varchar};
+    if scan.is_column(part.column_id, expr) {
+        return Some(true);
+    }
+    match (&expr.op, expr.args.first().map(|arg| arg.ty.base), expr.ty.base) {
+        (Op::Cast(_), Some(Int2 | Int4), Int4 | Int8 | Numeric | Float8)
+        | (Op::Cast(_), Some(Int8), Numeric)
+        | (Op::Cast(_), Some(Date), Timestamp | TimestampTz)
+        | (Op::Cast(_), Some(PgType::Cidr), PgType::Inet)
+        | (Op::Cast(_), Some(Varchar), Text)
+            if expr.ty.typmod < 0 =>
+        {
+            scan.is_column(part.column_id, &expr.args[0]).then_some(expr.ty.base.is_integer())
+        }
+        _ => None,
+    }
+}
+
+/// Whether a condition compares a column with one value whose key is of the column's kind.
+fn compares_as_it_is(scan: &Scan, part: &IndexColumn, condition: &Expr) -> bool {
+    matches!((&condition.op, &condition.args[..]), (Op::Compare(_), [one, other])
+        if (one.ty.base == other.ty.base || (one.ty.base.is_integer() && other.ty.base.is_integer()))
+            && [one, other].into_iter().any(|side| as_key(scan, part, side) == Some(true)))
+}
+
+fn is_value(scan: &Scan, expr: &Expr) -> bool {
+    !expr.uses(|id| scan.position(id).is_some())
+}
+
+/// What a condition fixes a column to, and whether that is all that it says.
+fn equal(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Equal, bool)> {
+    let (key, equal) = match (&condition.op, &condition.args[..]) {
+        (Op::Compare(Comparison::Equal), [key, value] | [value, key]) if is_value(scan, value) => {
+            return as_key(scan, part, key).map(|is_exact| (Equal::Value(value.clone()), is_exact));
+        }
+        (Op::In { .. }, [key, array]) if is_value(scan, array) => {
+            return as_key(scan, part, key).map(|is_exact| (Equal::Any(array.clone()), is_exact));
+        }
+        (Op::Subquery(subquery), [key]) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => {
+            (key, Equal::Rows(condition.clone()))
+        }
+        (Op::IsNull, [key]) => (key, Equal::Null),
+        (Op::Column(_), _) => (condition, Equal::Value(Expr::boolean(true))),
+        (Op::Not, [key]) => (key, Equal::Value(Expr::boolean(false))),
+        _ => return None,
+    };
+    as_key(scan, part, key).map(|is_exact| (equal, is_exact))
+}
+
+/// How a condition bounds these columns, from the first on.
+fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> {
+    match (&condition.op, &condition.args[..]) {
+        (Op::Compare(Comparison::Equal | Comparison::NotEqual), _) => None,
+        (Op::Compare(by) | Op::CompareRows(by), pairs) => {
+            [(0, *by), (1, by.swapped())].into_iter().find_map(|(side, by)| {
+                let fits = |(pair, part): &(&[Expr], &IndexColumn)| {
+                    part.descending == parts[0].descending
+                        && as_key(scan, part, &pair[side]).is_some()
+                        && pair[side].as_sort_key().is_some() == part.collation.collator.is_some()
+                        && is_value(scan, &pair[1 - side])
+                };
+                let values: Vec<Expr> =
+                    pairs.chunks(2).zip(parts).take_while(fits).map(|(pair, _)| pair[1 - side].clone()).collect();
+                let by = match (by, 2 * values.len() < pairs.len()) {
+                    (Comparison::Less, true) => Comparison::LessOrEqual,
+                    (Comparison::Greater, true) => Comparison::GreaterOrEqual,
+                    _ => by,
+                };
+                (!values.is_empty()).then_some(Bound::Compare(by, values))
+            })
+        }
+        (Op::Call(function), [key, pattern])
+            if function.name == "~~" && key.ty.base == PgType::Text && is_value(scan, pattern) =>
+        {
+            let is_open = matches!(pattern.as_const(), Some(Datum::Text(text)) if text.starts_with(['%', '_']));
+            as_key(scan, &parts[0], key)
+                .filter(|_| !is_open && parts[0].collation.collator.is_none())
+                .map(|_| Bound::Like(pattern.clone()))
+        }
+        _ => None,
+    }
+}

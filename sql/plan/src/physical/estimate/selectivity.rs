@@ -1,0 +1,334 @@
+//! Which fraction of the rows satisfies conditions: by statistics where a column has them, else by the kind of condition.
+//!
+//! Conditions count as independent, but for the bounds of one column, the equalities between two tables, and what [`extended`] statistics cover.
+//!
+//! Source: Selinger and others, "Access Path Selection in a Relational Database Management System" (1979).
+
+mod extended;
+mod sources;
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op, Scan};
+use sql_catalog::ColumnStatistics;
+use sql_error::stack::level;
+use sql_types::{Datum, compare};
+
+use crate::logical::conditions::implied;
+use crate::physical::scan::{Bound, Equal, Path, SearchOperator};
+
+/// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
+pub(crate) const EQUAL: f64 = 0.01;
+const BETWEEN: f64 = 0.005;
+const PATTERN: f64 = 0.05;
+pub(crate) const OTHER: f64 = 0.3;
+
+/// What statistics tell of the columns of a plan.
+#[derive(Default)]
+pub(crate) struct Analyzed<'a> {
+    /// Those that have statistics, by their first columns.
+    scans: BTreeMap<ColumnId, &'a Scan>,
+    computed: BTreeMap<ColumnId, &'a Expr>,
+    /// The columns that take their values from a table's column.
+    derived: BTreeMap<ColumnId, Column<'a>>,
+}
+
+/// A column that has statistics.
+#[derive(Clone, Copy)]
+struct Column<'a> {
+    id: ColumnId,
+    /// The first column of its scan.
+    scan: ColumnId,
+    rows: f64,
+    distinct: Option<f64>,
+    statistics: &'a ColumnStatistics,
+}
+
+impl<'a> Analyzed<'a> {
+    pub fn is_empty(&self) -> bool {
+        self.scans.is_empty()
+    }
+
+    /// How many values a column has, where that is known.
+    pub fn distinct(&self, id: ColumnId) -> Option<f64> {
+        self.column_by_id(id)?.distinct
+    }
+
+    /// How many combinations of values these columns have, where that is known. One that is computed counts as those it is made of.
+    pub fn combinations(&self, ids: &[ColumnId]) -> Option<f64> {
+        let (mut rest, mut seen, mut open) = (Vec::new(), Columns::new(), ids.to_vec());
+        while let Some(id) = open.pop() {
+            match self.computed.get(&id).filter(|expr| !expr.is_volatile()) {
+                _ if !seen.insert(id) => {}
+                Some(expr) => open.extend(expr.columns()),
+                None => rest.push(id),
+            }
+        }
+        let together: f64 = self.scans.values().map(|scan| extended::take_combinations(scan, &mut rest)).product();
+        rest.iter().try_fold(together, |all, id| Some(all * self.distinct(*id)?))
+    }
+
+    fn column_by_id(&self, id: ColumnId) -> Option<Column<'a>> {
+        if let Some(column) = self.derived.get(&id) {
+            return Some(*column);
+        }
+        let (_, scan) = self.scans.range(..=id).next_back()?;
+        Column::of(scan, scan.position(id)?)
+    }
+
+    fn column(&self, expr: &Expr) -> Option<Column<'a>> {
+        match (&expr.op, &expr.args[..]) {
+            (Op::Cast(_), [inner]) if inner.ty.base.category() == expr.ty.base.category() => {
+                self.column_by_id(inner.as_column()?)
+            }
+            _ => self.column_by_id(expr.as_sort_key().map_or(expr, |(value, _)| value).as_column()?),
+        }
+    }
+
+    /// The fraction for which all of them hold.
+    pub fn all<'e>(&self, conditions: impl IntoIterator<Item = &'e Expr>) -> f64 {
+        let (mut fraction, mut pairs, mut bounded) = (1.0, Vec::new(), BTreeMap::new());
+        for condition in conditions {
+            match (&condition.op, &condition.args[..]) {
+                (Op::Compare(Comparison::Equal), [one, other]) => pairs.push((one, other)),
+                (Op::Compare(Comparison::NotEqual), [one, other]) if !self.is_empty() => {
+                    fraction *= 1.0 - self.equalities([(one, other)]);
+                }
+                (Op::Compare(by), [one, other]) => {
+                    let (column, by, value) = match (self.column(one), self.column(other)) {
+                        (Some(column), None) => (column, *by, other),
+                        (None, Some(column)) => (column, by.swapped(), one),
+                        _ => {
+                            fraction *= OTHER;
+                            continue;
+                        }
+                    };
+                    bounded.entry(column.id).or_insert((column, Vec::new())).1.push((by, value));
+                }
+                _ => fraction *= level(|| self.other(condition)).unwrap_or(OTHER),
+            }
+        }
+        bounded.values().fold(fraction * self.equalities(pairs), |all, (column, bounds)| all * column.within(bounds))
+    }
+
+    /// The fraction for which all of these pairs are equal.
+    pub fn equalities<'e>(&self, pairs: impl IntoIterator<Item = (&'e Expr, &'e Expr)>) -> f64 {
+        let (mut fraction, mut joins, mut fixed) = (1.0, BTreeMap::new(), Vec::new());
+        for (one, other) in pairs {
+            match (self.column(one), self.column(other)) {
+                (Some(one), Some(other)) => {
+                    let own = one.equal(None).min(other.equal(None));
+                    let join = joins.entry((one.scan.min(other.scan), one.scan.max(other.scan))).or_insert(1.0_f64);
+                    // Together they are no more than a key of the smaller table.
+                    *join = (*join * own).max(join.min(own).min(1.0 / one.rows.min(other.rows)));
+                }
+                (Some(column), None) => fixed.push((column, other.as_const())),
+                (None, Some(column)) => fixed.push((column, one.as_const())),
+                (None, None) => fraction *= EQUAL,
+            }
+        }
+        let scans = Columns::from_iter(fixed.iter().map(|(column, _)| column.scan));
+        fraction
+            * extended::all_equal(scans.iter().map(|first| self.scans[first]), fixed)
+            * joins.values().product::<f64>()
+    }
+
+    /// The fraction that is left by what a disjunction over several tables implies for each. That was tested, and counted, before it.
+    fn implied_by(&self, condition: &Expr) -> f64 {
+        let mut by_scan = BTreeMap::<_, Columns>::new();
+        for column in condition.columns().into_iter().filter_map(|id| self.column_by_id(id)) {
+            by_scan.entry(column.scan).or_default().insert(column.id);
+        }
+        let restrictions =
+            by_scan.values().filter(|_| by_scan.len() > 1).filter_map(|columns| implied(condition, columns));
+        restrictions.map(|restriction| self.all([&restriction])).product::<f64>().max(f64::MIN_POSITIVE)
+    }
+
+    fn other(&self, condition: &Expr) -> Option<f64> {
+        Some(match (&condition.op, &condition.args[..]) {
+            _ if self.is_empty() => return None,
+            (Op::And, parts) => self.all(parts),
+            (Op::Or, parts) => {
+                let any = 1.0 - parts.iter().map(|part| 1.0 - self.all([part])).product::<f64>();
+                (any / self.implied_by(condition)).min(1.0)
+            }
+            (Op::Not, [inner]) => 1.0 - self.all([inner]),
+            (Op::IsNull, [value]) => self.column(value)?.statistics.null_fraction,
+            (Op::In { .. }, [value, array]) => self.column(value)?.among(array),
+            (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
+            (Op::Call(function), _) if function.name.starts_with('~') => PATTERN,
+            (Op::Call(function), _) if function.name.starts_with("!~") => 1.0 - PATTERN,
+            _ => return None,
+        })
+    }
+}
+
+/// How many rows a path leads to; `None` where statistics do not tell.
+pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
+    let (mut rows, index) = (scan.statistics.as_ref()?.rows as f64, path.index_in(&scan.table));
+    if index.predicate.is_some() {
+        return None;
+    }
+    let column = |at: usize| Column::of(scan, scan.table.position_of_id(index.columns.get(at)?.column_id)?);
+    let mut fixed = Vec::new();
+    for (at, equal) in path.equal.iter().enumerate() {
+        match equal {
+            // Statistics may predate the region column.
+            _ if at < index.implicit_columns && column(at).is_none() => {}
+            Equal::Value(value) => fixed.push((column(at)?, value.as_const())),
+            Equal::Any(list) | Equal::Rows(list) => rows *= column(at)?.among(list),
+            Equal::Region(_) => {}
+            Equal::Null => rows *= column(at)?.statistics.null_fraction,
+        }
+    }
+    rows *= extended::all_equal([scan], fixed);
+    if path.is_search() {
+        return Some(rows * searched_fraction(path, |at| column(index.implicit_columns + at))?);
+    }
+
+    let mut bounds = Vec::new();
+    for bound in &path.bounds {
+        match bound {
+            Bound::Compare(by, values) => bounds.push((*by, &values[0])),
+            Bound::Like(_) => rows *= BETWEEN,
+            Bound::NotNull | Bound::Search(..) => {}
+        }
+    }
+    Some(if bounds.is_empty() { rows } else { rows * column(path.equal.len())?.within(&bounds) })
+}
+
+/// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns.
+fn searched_fraction<'a>(path: &Path, column: impl Fn(usize) -> Option<Column<'a>>) -> Option<f64> {
+    let mut fraction = 1.0;
+    let mut bounds = BTreeMap::<usize, Vec<_>>::new();
+    for bound in &path.bounds {
+        let Bound::Search(at, operator, value) = bound else { continue };
+        match operator {
+            SearchOperator::Compare(Comparison::Equal) => fraction *= column(*at)?.equal(value.as_const()),
+            SearchOperator::Compare(by) => bounds.entry(*at).or_default().push((*by, value)),
+            SearchOperator::AnyOf => fraction *= column(*at)?.among(value),
+            SearchOperator::IsNull => fraction *= column(*at)?.statistics.null_fraction,
+            SearchOperator::Prefix | SearchOperator::Symbol(_) => return None,
+        }
+    }
+    bounds.iter().try_fold(fraction, |fraction, (at, bounds)| Some(fraction * column(*at)?.within(bounds)))
+}
+
+impl<'a> Column<'a> {
+    fn of(scan: &'a Scan, position: usize) -> Option<Self> {
+        let table = scan.statistics.as_ref()?;
+        let statistics = table.column(&scan.table.columns[position])?;
+        Some(Column {
+            id: scan.first + position,
+            scan: scan.first,
+            rows: table.rows as f64,
+            distinct: statistics.distinct,
+            statistics,
+        })
+    }
+
+    fn common(self) -> impl Iterator<Item = (&'a Datum, &'a f64)> {
+        self.statistics.common_values.iter().zip(&self.statistics.common_fractions)
+    }
+
+    /// The fraction that is neither NULL nor common.
+    fn rest(self) -> f64 {
+        (1.0 - self.statistics.null_fraction - self.statistics.common_fractions.iter().sum::<f64>()).max(0.0)
+    }
+
+    /// The fraction that has this value, or one that is not known yet. A value that was not seen may have come since.
+    fn equal(self, value: Option<&Datum>) -> f64 {
+        let Some(distinct) = self.distinct else { return EQUAL };
+        let Some(value) = value else { return (1.0 - self.statistics.null_fraction) / distinct };
+        match self.common().find(|(common, _)| order(common, value) == Some(Ordering::Equal)) {
+            Some((_, fraction)) => *fraction,
+            None => {
+                (self.rest() / (distinct - self.statistics.common_values.len() as f64).max(1.0)).max(1.0 / self.rows)
+            }
+        }
+    }
+
+    fn among(self, list: &Expr) -> f64 {
+        /// How many values a list is taken to have that is not known yet.
+        const UNKNOWN_LENGTH: f64 = 10.0;
+        let of_array = |array: &Datum| array.elements().iter().map(|value| self.equal(Some(value))).sum();
+        list.as_const().map_or(UNKNOWN_LENGTH * self.equal(None), of_array).min(1.0)
+    }
+
+    fn within(self, bounds: &[(Comparison, &Expr)]) -> f64 {
+        let guess = if bounds.len() > 1 { BETWEEN } else { OTHER };
+        let Some(bounds) = bounds.iter().map(|(by, value)| Some((*by, value.as_const()?))).collect::<Option<Vec<_>>>()
+        else {
+            return guess;
+        };
+        if self.statistics.lacks_values() {
+            return (self.rest() * self.part_by_width(&bounds).unwrap_or(guess)).max(self.equal(None));
+        }
+
+        let holds = |value| bounds.iter().all(|(by, bound)| order(value, bound).is_some_and(|order| by.holds(order)));
+        let common: f64 = self.common().filter(|(value, _)| holds(value)).map(|(_, fraction)| fraction).sum();
+        let part = bounds.iter().try_fold((0.0_f64, 1.0_f64), |(from, to), (by, bound)| {
+            let at = self.place_in_histogram(bound)?;
+            Some(if by.holds(Ordering::Less) { (from, to.min(at)) } else { (from.max(at), to) })
+        });
+        (common + self.rest() * part.map_or(guess, |(from, to)| (to - from).max(0.0))).max(1.0 / self.rows)
+    }
+
+    /// The fraction of a column's integers or dates that lies between two bounds, if its values are consecutive.
+    fn part_by_width(self, bounds: &[(Comparison, &Datum)]) -> Option<f64> {
+        let (mut first, mut last) = (f64::NEG_INFINITY, f64::INFINITY);
+        for (by, bound) in bounds {
+            let at = if let Datum::Date(days) = bound { f64::from(*days) } else { bound.as_i64()? as f64 };
+            let excluded = if by.holds(Ordering::Equal) { 0.0 } else { 1.0 };
+            if by.holds(Ordering::Less) { last = last.min(at - excluded) } else { first = first.max(at + excluded) }
+        }
+
+        // The more a range exceeds the number of values, the likelier it is that they are sparse.
+        let part = (last - first + 1.0).max(0.0) / self.statistics.distinct?;
+        part.is_finite().then(|| if part <= 1.0 { part } else { part.recip().max(BETWEEN) })
+    }
+
+    /// From 0 at its first bound to 1 at its last.
+    fn place_in_histogram(self, value: &Datum) -> Option<f64> {
+        let bounds = &self.statistics.histogram;
+        order(bounds.first()?, value)?;
+        let below = bounds.partition_point(|bound| order(bound, value) == Some(Ordering::Less));
+        if below == 0 || below == bounds.len() {
+            return Some(if below == 0 { 0.0 } else { 1.0 });
+        }
+        let within = match [&bounds[below - 1], value, &bounds[below]].map(on_scale) {
+            [Some(low), Some(at), Some(high)] if (high - low).is_normal() => (at - low) / (high - low),
+            _ => 0.5,
+        };
+        Some((below as f64 - 1.0 + within) / (bounds.len() - 1) as f64)
+    }
+}
+
+/// Numbers, and points in time, of whatever type on one scale.
+fn on_scale(value: &Datum) -> Option<f64> {
+    const MICROS_A_DAY: f64 = 86_400e6;
+    match value {
+        Datum::Date(days) => Some(f64::from(*days) * MICROS_A_DAY),
+        Datum::Timestamp(at) | Datum::TimestampTz(at) => Some(*at as f64),
+        Datum::Float4(number) => Some(f64::from(*number)),
+        Datum::Float8(number) => Some(*number),
+        Datum::Numeric(number) => Some(number.to_f64()),
+        _ => value.as_i64().map(|number| number as f64),
+    }
+}
+
+fn order(one: &Datum, other: &Datum) -> Option<Ordering> {
+    // The bound is a sort key. Statistics are in byte order, which approximates that of a collation.
+    if let (Datum::Text(one) | Datum::Padded(one), Datum::Bytea(key)) = (one, other) {
+        return Some(one.as_str().cmp(sql_types::Collator::string_of(key)?));
+    }
+    // A `character(n)` column has padded values, and a constant may not.
+    if let (Datum::Padded(one), Datum::Text(other)) | (Datum::Text(one), Datum::Padded(other)) = (one, other) {
+        return Some(one.trim_end_matches(' ').cmp(other.trim_end_matches(' ')));
+    }
+    match one.natural_type() == other.natural_type() {
+        true => Some(compare(one, other)),
+        false => on_scale(one)?.partial_cmp(&on_scale(other)?),
+    }
+}

@@ -1,0 +1,83 @@
+//! Traces the columns of a query to table statistics, through projections, unions and WITH queries.
+
+use std::collections::BTreeSet;
+
+use sql_bind::tree::{ColumnId, Cte, Expr, Node, Scan, SetOperation};
+
+use super::{Analyzed, Column};
+use crate::logical::LogicalNode;
+use crate::physical::memo::Group;
+
+/// Bounds the work for long chains of WITH queries, each of which is planned by itself.
+const TRACED_CTES_MAX: usize = 16;
+
+/// A column whose distinct values are at least this fraction of its rows has other values in each input of a union.
+const DISJOINT_FRACTION_MIN: f64 = 0.5;
+
+impl<'a> Analyzed<'a> {
+    pub fn of(root: &'a Group) -> Self {
+        let mut groups = Vec::new();
+        root.walk(&mut |group| groups.push(group));
+
+        let mut analyzed = Analyzed::default();
+        let mut traced = BTreeSet::new();
+        for group in groups.into_iter().rev() {
+            match &group.node {
+                LogicalNode::Scan(scan) => analyzed.add_scan(scan),
+                LogicalNode::Map { values } => analyzed.add_values(values),
+                LogicalNode::SetOperation(set) => analyzed.add_set(set),
+                LogicalNode::Cte { cte, columns } => analyzed.add_cte(cte, columns, &mut traced),
+                _ => {}
+            }
+        }
+        analyzed
+    }
+
+    fn add_scan(&mut self, scan: &'a Scan) {
+        if scan.statistics.is_some() {
+            self.scans.insert(scan.first, scan);
+        }
+    }
+
+    fn add_values(&mut self, values: &'a [(ColumnId, Expr)]) {
+        for (id, value) in values {
+            self.computed.insert(*id, value);
+            self.derived.extend(self.column(value).map(|column| (*id, column)));
+        }
+    }
+
+    /// The largest input stands for all.
+    fn add_set(&mut self, set: &SetOperation) {
+        for (position, id) in set.columns.iter().enumerate() {
+            let sources = set.sources.iter().filter_map(|sources| self.column_by_id(sources[position]));
+            let rows: f64 = sources.clone().map(|column| column.rows).sum();
+            let Some(largest) = sources.max_by(|one, other| one.rows.total_cmp(&other.rows)) else { continue };
+
+            let distinct = largest.distinct.map(|distinct| match distinct / largest.rows {
+                fraction if fraction >= DISJOINT_FRACTION_MIN => fraction * rows,
+                _ => distinct,
+            });
+            self.derived.insert(*id, Column { rows, distinct, ..largest });
+        }
+    }
+
+    fn add_cte(&mut self, cte: &'a Cte, columns: &[ColumnId], traced: &mut BTreeSet<usize>) {
+        let mut nodes = Vec::new();
+        if traced.len() < TRACED_CTES_MAX && traced.insert(cte.id) {
+            cte.rel.walk(&mut |rel| nodes.push(&rel.node));
+        }
+        for node in nodes.into_iter().rev() {
+            match node {
+                Node::Scan(scan) => self.add_scan(scan),
+                Node::Map(values) => self.add_values(values),
+                Node::SetOperation(set) => self.add_set(set),
+                Node::Cte(inner, columns) => self.add_cte(inner, columns, traced),
+                _ => {}
+            }
+        }
+
+        for (id, source) in columns.iter().zip(&cte.columns) {
+            self.derived.extend(self.column_by_id(*source).map(|column| (*id, column)));
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! The rows that logical rewrites save, and the guards that they keep although PostgreSQL does not.
+
+use sql::SqlSettings;
+use sql::types::Datum;
+
+use crate::support::{self, in_runtime, run, session};
+
+/// Its statements create the tables, and its comments limit the rows that queries read.
+const CORPUS: &str = include_str!("../corpus/rewrites.slt");
+
+/// Each returns one row, and fails if a condition is tested for a row that an earlier one rejects.
+const GUARDED: &[&str] = &[
+    "SELECT id FROM l WHERE length(upper(lower(s))) = 1 AND 1 / a = id",
+    "SELECT l.id FROM l JOIN r USING (id) WHERE NOT (kind <> 'number' OR s::int < 0)",
+    "SELECT id FROM l WHERE f AND EXISTS (SELECT FROM r WHERE r.id = l.id AND 1 / r.a > 0)",
+    "SELECT id FROM l WHERE EXISTS (SELECT FROM r WHERE r.id = l.id AND kind = 'number' AND s::int > 0)",
+    "SELECT id FROM l WHERE id IN (SELECT id FROM r WHERE kind = 'number') AND EXISTS (SELECT FROM c WHERE id = s::int)",
+    "SELECT id FROM (SELECT l.id, lower(s) AS s FROM l JOIN r USING (id) WHERE kind = 'number') v WHERE s::int > 0",
+];
+
+#[test]
+fn rewrites_save_reads_and_keep_guards() {
+    in_runtime(async {
+        let node = support::nodes(1, 32, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        for statement in CORPUS.split("statement ok\n").skip(1).filter_map(|record| record.lines().next()) {
+            run(&mut session, statement).await.expect(statement);
+        }
+
+        for record in CORPUS.split("# rows read at most: ").skip(1) {
+            let [rows_max, _, query] = Vec::from_iter(record.lines().take(3))[..] else { panic!("{record}") };
+            let rows_max: u64 = rows_max.parse().expect(rows_max);
+
+            let plan = run(&mut session, &format!("EXPLAIN ANALYZE {query}")).await.expect(query);
+            let lines = Vec::from_iter(plan.iter().filter_map(|row| row[0].as_str()));
+            let counts = lines.iter().filter_map(|line| line.trim().strip_prefix("Rows Read: ")?.parse::<u64>().ok());
+            assert!((1..=rows_max).contains(&counts.sum()), "{query}\n{}", lines.join("\n"));
+        }
+
+        for query in GUARDED {
+            assert_eq!(run(&mut session, query).await.expect(query), [[Datum::Int4(1)]], "{query}");
+        }
+    });
+}
