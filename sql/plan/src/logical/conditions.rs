@@ -4,7 +4,7 @@ use sql_bind::tree::{ColumnId, Columns, Expr, Op, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-pub(crate) use super::fallible::may_fail;
+pub(crate) use super::fallible::{is_indexed, may_fail};
 use super::node::LogicalNode;
 use super::simplify::{derive_traits, size};
 

@@ -1,6 +1,6 @@
 //! Which expressions may fail, and the order of conditions that follows from that.
 
-use sql_bind::tree::{Expr, Op, Traits};
+use sql_bind::tree::{Expr, Op, Scan, Traits};
 use sql_error::stack::level;
 use sql_types::PgType;
 
@@ -20,6 +20,16 @@ pub(crate) fn may_fail(expr: &Expr) -> bool {
         _ if is_total(expr) => expr.args.iter().any(|arg| level(|| may_fail(arg))),
         _ => expr.uses(|_| true),
     }
+}
+
+/// Whether each row of a table has an index entry with this value, which proves that it cannot fail. A conditional value does
+/// not count: it may still fail for the NULLs of an outer join.
+pub(crate) fn is_indexed(value: &Expr, scan: &Scan) -> bool {
+    let mut is_conditional = false;
+    value.walk(&mut |part| is_conditional |= part.is_conditional());
+
+    let complete = scan.table.indexes.iter().filter(|index| index.predicate.is_none());
+    !is_conditional && complete.flat_map(|index| &index.columns).any(|part| scan.is_column(part.column_id, value))
 }
 
 /// Puts the cheapest conditions first, as PostgreSQL does. Unlike there, one that may fail stays behind all that precede it.

@@ -17,12 +17,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
+use sql_types::PgType;
 
 use super::conditions::take;
 use super::context::Context;
-use super::fallible::may_fail;
+use super::fallible::{is_indexed, may_fail};
 use super::nulls::is_never_null;
 
 /// Further subqueries of a condition stay expressions, which take less time to plan.
@@ -207,22 +208,40 @@ fn pull_up(rel: &mut Rel, outer: &Columns, pulled: &mut Vec<Expr>) {
     rel.inputs[..transparent_inputs].iter_mut().for_each(|input| level(|| pull_up(input, outer, pulled)));
 
     let (Node::Filter(conditions) | Node::Join(JoinKind::Inner, conditions)) = &mut rel.node else { return };
-    let is_on_one_table = |condition: &Expr| {
-        let mut found = false;
-        for input in &rel.inputs {
-            input.walk(&mut |part| {
-                found |= matches!(&part.node, Node::Scan(scan) if !condition.uses(|id| scan.position(id).is_none()));
-            });
-        }
-        found
-    };
+    let is_on_one_table =
+        |condition: &Expr| any_scan(&rel.inputs, |scan| !condition.uses(|id| scan.position(id).is_none()));
     pulled.extend(take(conditions, |condition| {
-        condition.uses(|id| outer.contains(&id)) || (may_fail(condition) && is_on_one_table(condition))
+        condition.uses(|id| outer.contains(&id))
+            || (may_fail_over(condition, &rel.inputs) && is_on_one_table(condition))
     }));
 
     if conditions.is_empty() && rel.inputs.len() == 1 {
         *rel = rel.inputs.remove(0);
     }
+}
+
+/// Like [`may_fail`], but knows that a comparison of an indexed expression cannot.
+fn may_fail_over(expr: &Expr, inputs: &[Rel]) -> bool {
+    let is_safe = |value: &Expr| {
+        // An index also serves a date that is compared with a timestamp. The cast fails only after the year 294,000.
+        let key = match (&value.op, &value.args[..], value.ty.base) {
+            (Op::Cast(_), [time], PgType::Timestamp | PgType::TimestampTz) if time.ty.base.category() == 'D' => time,
+            _ => value,
+        };
+        !may_fail(value) || any_scan(inputs, |scan| is_indexed(key, scan))
+    };
+    match expr.op {
+        Op::Compare(_) | Op::In { .. } => !expr.args.iter().all(is_safe),
+        _ => may_fail(expr),
+    }
+}
+
+fn any_scan(inputs: &[Rel], is_such: impl Fn(&Scan) -> bool) -> bool {
+    let mut found = false;
+    for input in inputs {
+        input.walk(&mut |part| found |= matches!(&part.node, Node::Scan(scan) if is_such(scan)));
+    }
+    found
 }
 
 /// Whether a query has an expression that may fail. Computed columns count if it or one of the `readers` uses them.
@@ -232,7 +251,7 @@ fn may_fail_for_a_row(rel: &Rel, readers: &[Expr]) -> bool {
     rel.walk(&mut |part| part.node.add_used(&mut used));
     rel.walk(&mut |part| match &part.node {
         Node::Map(list) => found |= list.iter().any(|(id, value)| used.contains(id) && may_fail(value)),
-        node => node.for_each_expr(|expr| found |= may_fail(expr)),
+        node => node.for_each_expr(|expr| found |= may_fail_over(expr, &part.inputs)),
     });
     found
 }

@@ -16,7 +16,7 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use sql_bind::tree::{Expr, JoinKind, Op, SetKind, SetOperation, Traits};
 use sql_error::checkpoint;
 
-use crate::logical::conditions::{is_leakproof, may_fail, may_substitute, rename, take, take_passing};
+use crate::logical::conditions::{is_indexed, is_leakproof, may_fail, may_substitute, rename, take, take_passing};
 use crate::logical::{Context, LogicalNode, Operator, Scope, Simplifier, bound_scan, filter, has_subquery};
 
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl PushFilters {
             let may_replace = match value.is_leaf() || is_safe_cast {
                 true => !has_subquery(condition)?,
                 false => {
-                    may_substitute(&self.0.lift_expr(condition)?, &value, || is_indexed(&value, &projection.input))
+                    may_substitute(&self.0.lift_expr(condition)?, &value, || has_index_on(&value, &projection.input))
                 }
             };
             if !may_replace {
@@ -276,19 +276,10 @@ fn definitions<'p>(condition: &LogicalExpr, projection: &'p Projection) -> impl 
     })
 }
 
-/// Whether a table in `plan` has an index entry with this value for each of its rows. A conditional value may still fail
-/// for the NULLs of an outer join.
-fn is_indexed(value: &Expr, plan: &LogicalPlan) -> bool {
-    let mut is_strict = true;
-    value.walk(&mut |part| is_strict &= !part.is_conditional());
-
-    let has_index = |plan: &LogicalPlan| {
-        let LogicalPlan::TableScan(scan) = plan else { return Ok(false) };
-        let scan = bound_scan(scan)?;
-        let complete = scan.table.indexes.iter().filter(|index| index.predicate.is_none());
-        Ok(complete.flat_map(|index| &index.columns).any(|part| scan.is_column(part.column_id, value)))
-    };
-    is_strict && plan.exists(has_index).unwrap_or(false)
+fn has_index_on(value: &Expr, plan: &LogicalPlan) -> bool {
+    let found =
+        plan.exists(|part| Ok(matches!(part, LogicalPlan::TableScan(scan) if is_indexed(value, &bound_scan(scan)?))));
+    found.unwrap_or(false)
 }
 
 fn is_grouping(mut plan: &LogicalPlan) -> bool {
