@@ -71,21 +71,6 @@ pub fn key_prefix<'v>(
     Ok(key)
 }
 
-/// Like [`key_prefix`], but also for an inverted index whose first declared column is ordered. The values then end with
-/// that column's, and other long values may share the prefix.
-pub(crate) fn entry_prefix<'v>(
-    table: &Table,
-    index: &IndexDescriptor,
-    values: impl Iterator<Item = &'v Datum> + Clone,
-) -> Result<Vec<u8>, SqlError> {
-    let key = key_prefix(table, index, values.clone())?;
-    if !index.is_inverted() {
-        return Ok(key);
-    }
-    let region = key_prefix(table, index, values.take(index.implicit_columns))?;
-    Ok(term_prefix(&region, 0, &ordered_term(&key[region.len()..])))
-}
-
 /// Whether there can be a row or entry of this key.
 pub fn is_possible(key: &[u8]) -> bool {
     key.len() <= KEY_BYTES_MAX / 2 || bytes_in_engine(key) <= KEY_BYTES_MAX

@@ -49,14 +49,7 @@ pub(crate) fn count_scan(
 }
 
 /// Counts reads of the index with this OID, or of the whole table.
-pub(crate) fn count_read(
-    running: &Running,
-    table: &Table,
-    index: Option<u32>,
-    scans: u64,
-    rows: u64,
-    is_index_only: bool,
-) {
+fn count_read(running: &Running, table: &Table, index: Option<u32>, scans: u64, rows: u64, is_index_only: bool) {
     let Some(recorder) = recorder(&running.resources.stats, &running.view) else { return };
     let add = |amounts: &[(Counter, u64)]| {
         recorder.add_to_relation((table.id, index), amounts);

@@ -18,6 +18,7 @@
 
 mod aggregate;
 mod buffer;
+mod check;
 mod column_scan;
 mod counters;
 mod cursor;
@@ -59,6 +60,7 @@ mod user_aggregate;
 mod vectorized;
 mod window;
 
+pub(crate) use check::CheckRows;
 pub(crate) use demand::drains_step;
 pub use demand::{Demand, has_effects, has_effects_after_first_row};
 pub use explain::Explanation;
@@ -139,6 +141,8 @@ pub struct Execution<'p> {
     spill_space: OnceLock<SpillSpace>,
     /// Columns of the tables whose reads are not verified, since locking a row reveals that it has changed.
     skipping: Columns,
+    /// The kind of all its reads, if it is the query of a [constraint](check).
+    check: Option<txn::ReadKind>,
     /// The last sequence that was read like a table, with the column that has used its state.
     sequence_row: Option<(u32, sql_bind::tree::Effect, sql_catalog::sequence_counter::SequenceState)>,
     /// The cumulative statistics, once a function has read them.
@@ -180,6 +184,7 @@ impl<'p> Execution<'p> {
             key_filters: BTreeMap::new(),
             spill_space: OnceLock::new(),
             skipping: Columns::new(),
+            check: None,
             sequence_row: None,
             object_counts: None,
             assignment: None,

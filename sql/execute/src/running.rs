@@ -51,6 +51,7 @@ pub struct Resources {
     pub stats: Arc<NodeStats>,
     /// Notified by `pg_reload_conf()`.
     pub reload_requests: Notify,
+    pub(crate) child_searches: sql_plan::foreign_key::ChildSearches,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
     pub(crate) system_rows: sql_pg_catalog::RowCache,
@@ -85,6 +86,7 @@ impl Resources {
             shares: Arc::new(Shares::new(node_memory_bytes, memory_bytes)),
             peers,
             reload_requests: Notify::new(),
+            child_searches: sql_plan::foreign_key::ChildSearches::default(),
             engine,
             system_rows: sql_pg_catalog::RowCache::default(),
             columns: ColumnCache::new(column_cache, tasks.clone()),

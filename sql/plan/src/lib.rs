@@ -15,6 +15,7 @@
 //! - `conditions_only_narrow`: what an access path leaves out could not have satisfied the conditions.
 
 pub mod arrow_type;
+pub mod foreign_key;
 pub mod logical;
 pub mod modes;
 pub mod mutation;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use sql_catalog::{ForeignKeyDescriptor, IndexDescriptor, Table};
+use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_context::cpu::TimeSlice;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::exclusion::ExclusionCheck;
-use sql_execute::dml::foreign_key::ForeignKey;
+pub use sql_execute::dml::foreign_key::verify_foreign_key;
 use sql_execute::dml::rules::Rules;
 
 use crate::scan::Pages;
@@ -29,26 +29,6 @@ pub(crate) async fn verify_rows(
         for (_, row) in rows {
             slice.give_way().await;
             rules.verify(running, &row).await.map_err(|error| existing_row_error(error, table))?;
-        }
-    }
-    Ok(())
-}
-
-/// Validates the rows of one table, without those of its partitions.
-pub async fn verify_foreign_key(
-    running: &Running,
-    table: &Table,
-    key: &ForeignKeyDescriptor,
-    scanned: Option<&AtomicU64>,
-) -> Result<(), SqlError> {
-    let key = ForeignKey::new(&running.catalog, table, key)?;
-
-    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
-    while let Some(rows) = pages.next_rows().await? {
-        let rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
-        key.require_for_validation(running, &rows)?;
-        if let Some((_, error)) = key.violations(running, &rows).await?.into_iter().next() {
-            return Err(error);
         }
     }
     Ok(())

@@ -20,6 +20,7 @@ mod distributed;
 mod early_stops;
 mod execution_modes;
 mod flows;
+mod foreign_key_plans;
 mod index_only;
 mod interrupts;
 mod inverted_search;

@@ -59,7 +59,7 @@ async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pendin
 
     let mut scanned = Vec::new();
     for (key, removed) in repeated_searches(running, &events) {
-        if !key.is_indexed() {
+        if !key.is_indexed(running)? {
             scanned.push(key.index_referrers(running, &removed, usize::MAX).await?);
         }
     }

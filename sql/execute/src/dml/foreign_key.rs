@@ -11,11 +11,16 @@ mod children;
 mod conversion;
 mod partitions;
 mod privileges;
+mod search;
+mod validation;
+
+pub use validation::verify_foreign_key;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_bind::ForeignKeyQueries;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -25,7 +30,6 @@ use sql_types::{Collator, Datum, PgType, compare};
 use txn::ReadKind;
 
 use self::conversion::Conversion;
-use self::partitions::KeyRouter;
 use super::error_detail;
 use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference, Removal};
@@ -48,7 +52,6 @@ pub struct ForeignKey<'c> {
     conversion: Conversion,
     /// For each column, the referenced key's collator if that is nondeterministic. Empty if none is.
     collators: Vec<Option<Collator>>,
-    router: KeyRouter,
 }
 
 impl<'c> ForeignKey<'c> {
@@ -68,7 +71,6 @@ impl<'c> ForeignKey<'c> {
             referenced_positions,
             conversion,
             collators: nondeterministic_collators(referenced, descriptor),
-            router: KeyRouter::default(),
         })
     }
 
@@ -78,11 +80,22 @@ impl<'c> ForeignKey<'c> {
         Self::new(catalog, table, table.foreign_keys.iter().find(|key| key.id == constraint)?).ok()
     }
 
+    /// Its queries. `table` is its own table.
+    fn queries<'a>(&'a self, running: &'a Running, table: &'a Arc<Table>) -> ForeignKeyQueries<'a> {
+        let ForeignKey { descriptor, referenced, collators, .. } = self;
+        ForeignKeyQueries { context: running.functions(), descriptor, table, referenced, collators }
+    }
+
     /// Those of these rows that break the constraint: the place of each, with its error.
     pub async fn violations(&self, running: &Running, rows: &[Row]) -> Result<Vec<(usize, SqlError)>, SqlError> {
+        self.violations_of(running, rows.iter().map(|row| values_at(row, &self.positions)).collect()).await
+    }
+
+    /// The same for rows that have only the referencing columns.
+    async fn violations_of(&self, running: &Running, rows: Vec<Row>) -> Result<Vec<(usize, SqlError)>, SqlError> {
         let (mut wanted, mut violations) = (Vec::new(), Vec::new());
-        for (at, row) in rows.iter().enumerate() {
-            match self.key_of(running, row) {
+        for (at, values) in rows.into_iter().enumerate() {
+            match self.key_of_values(running, values) {
                 Ok(key) => wanted.extend(key.map(|key| (at, key))),
                 Err(mixed) => violations.push((at, mixed)),
             }
@@ -145,8 +158,12 @@ impl<'c> ForeignKey<'c> {
 
     /// The key that a row refers to; none if it has NULLs.
     pub(super) fn key_of(&self, running: &Running, row: &[Datum]) -> Result<Option<Row>, SqlError> {
-        match self.positions.iter().filter(|position| row[**position].is_null()).count() {
-            0 => self.referencing_values(running, row).map(Some),
+        self.key_of_values(running, values_at(row, &self.positions))
+    }
+
+    fn key_of_values(&self, running: &Running, values: Row) -> Result<Option<Row>, SqlError> {
+        match values.iter().filter(|value| value.is_null()).count() {
+            0 => self.conversion.compared(KeySide::Referencing, values, &running.view.types).map(Some),
             nulls if nulls == self.positions.len() || !self.descriptor.is_match_full => Ok(None),
             _ => Err(self
                 .error(self.on_writing())

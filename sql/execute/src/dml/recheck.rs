@@ -207,13 +207,13 @@ async fn check_children(
         let before = Running { transaction, catalog: logged_under.clone(), ..running.clone() };
         let missing = former.by_key(&former.without_parents(&before, &orphans).await?);
 
-        let violated = Mutex::new(BTreeSet::new());
+        let mut violated = BTreeSet::new();
         let note = |_, (_, values): (usize, &[Datum])| {
-            violated.lock().insert(former.comparable(values));
+            violated.insert(former.comparable(values));
             Ok(None::<()>)
         };
         former.referring_rows(&before, &missing, note).await?;
-        orphans.retain(|values| !violated.lock().contains(&former.comparable(values)));
+        orphans.retain(|values| !violated.contains(&former.comparable(values)));
     }
 
     let Some(first) = orphans.first() else { return Ok(()) };

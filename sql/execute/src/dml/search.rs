@@ -1,7 +1,7 @@
 //! Finding the rows that a constraint is about, among all that the transaction sees, its newest writes included. Below
 //! SERIALIZABLE that is the newest data, not the snapshot.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -27,7 +27,7 @@ const REQUEST_BYTES: u64 = 128 << 10;
 pub(super) struct Search<'a> {
     table: &'a Table,
     is_primary: bool,
-    entries: PrefixSearch<()>,
+    entries: PrefixSearch,
     /// The key of a row that is not wanted.
     skipped: Bytes,
     /// The keys of rows that were found in a secondary index and are not fetched yet.
@@ -43,9 +43,9 @@ impl<'a> Search<'a> {
             0 => vec![None],
             _ => table.regions.iter().map(|region| Some(&region.value)).collect(),
         };
-        let mut prefixes = BTreeMap::new();
+        let mut prefixes = BTreeSet::new();
         for region in regions {
-            prefixes.insert(key_prefix(table, index, region.into_iter().chain(values))?, ());
+            prefixes.insert(key_prefix(table, index, region.into_iter().chain(values))?);
         }
 
         Ok(Search {
@@ -71,7 +71,7 @@ impl<'a> Search<'a> {
         for region in if table.is_regional() { regions.collect() } else { vec![&[][..]] } {
             let prefix = [&table.keys(index).prefix()[..], region].concat();
             let keys = ranges.iter().map(|range| range.after(&prefix));
-            unread.extend(keys.map(|keys| (Span { end: keys.end().into(), start: keys.start.into() }, ())));
+            unread.extend(keys.map(|keys| Span { end: keys.end().into(), start: keys.start.into() }));
         }
 
         Search {
@@ -105,7 +105,7 @@ impl<'a> Search<'a> {
             }
 
             let Some(page) = self.entries.next(running, kind).await? else { return Ok(None) };
-            let page = page.into_iter().map(|((), entry)| entry);
+            let page = page.into_iter();
             if self.is_primary {
                 self.rows.extend(page.filter(|row| row.key != self.skipped).map(|row| (row.key, row.value)));
             } else {
@@ -115,46 +115,42 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The entries of an index that begin with any of several prefixes, each of which has a tag.
-pub(super) struct PrefixSearch<T> {
-    unread: VecDeque<(Span, T)>,
+/// The entries of an index that begin with any of several prefixes.
+struct PrefixSearch {
+    unread: VecDeque<Span>,
     /// See [`Search::wait_for_intents`].
     waits: bool,
 }
 
-impl<T: Copy> PrefixSearch<T> {
+impl PrefixSearch {
     /// For prefixes that [`key_prefix`] has made.
-    pub fn new(index: IndexKeys, prefixes: BTreeMap<Vec<u8>, T>) -> Self {
+    pub fn new(index: IndexKeys, prefixes: BTreeSet<Vec<u8>>) -> Self {
         let (shared, buckets) = (index.prefix().len(), index.bucket_prefixes());
         let mut unread = VecDeque::new();
-        for (prefix, tag) in prefixes {
+        for prefix in prefixes {
             for bucket in &buckets {
                 let start = [bucket, &prefix[shared..]].concat();
                 let end = kv_types::keys::prefix_end(&start).to_vec();
                 let (start, end) = possible_span(start, end);
-                unread.push_back((Span { start: start.into(), end: end.into() }, tag));
+                unread.push_back(Span { start: start.into(), end: end.into() });
             }
         }
         PrefixSearch { unread, waits: false }
     }
 
     /// The entries that one request finds, perhaps none. `None` at the end.
-    pub async fn next(&mut self, running: &Running, kind: ReadKind) -> Result<Option<Vec<(T, KeyValue)>>, SqlError> {
+    pub async fn next(&mut self, running: &Running, kind: ReadKind) -> Result<Option<Vec<KeyValue>>, SqlError> {
         if self.unread.is_empty() {
             return Ok(None);
         }
         tokio::task::coop::consume_budget().await;
 
-        let (spans, tags): (Vec<_>, Vec<_>) = self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)).unzip();
+        let spans = Vec::from_iter(self.unread.drain(..self.unread.len().min(SPANS_A_REQUEST)));
         let mut pages = running.transaction.search_spans(&spans, kind, self.waits, REQUEST_BYTES).await?;
-        for (page, tag) in pages.iter_mut().zip(&tags).rev() {
-            if let Some(rest) = page.resume.take() {
-                self.unread.push_front((rest, *tag));
-            }
+        for rest in pages.iter_mut().rev().filter_map(|page| page.resume.take()) {
+            self.unread.push_front(rest);
         }
-        let entries =
-            pages.into_iter().zip(tags).flat_map(|(page, tag)| page.rows.into_iter().map(move |row| (tag, row)));
-        Ok(Some(entries.collect()))
+        Ok(Some(pages.into_iter().flat_map(|page| page.rows).collect()))
     }
 }
 

@@ -59,6 +59,7 @@ pub struct Reader<'p> {
     transaction: &'p Transaction,
     lock: LockStrength,
     kind: ReadKind,
+    own_writes: OwnWrites,
     reverse: bool,
     /// It is of one row, which is read before its statement writes.
     is_one_get: bool,
@@ -106,7 +107,8 @@ impl<'p> Reader<'p> {
         let is_one_intersection = spans.is_empty() && (searches.len() == 1 || access.paths.len() == 1);
         let is_search = may_repeat_rows(table, &access.paths) && !is_one_intersection;
         Ok(Reader {
-            kind: if is_skipping { ReadKind::Unverified } else { ReadKind::Snapshot },
+            kind: if is_skipping { ReadKind::Unverified } else { run.check.unwrap_or_default() },
+            own_writes: if run.check.is_some() { OwnWrites::All } else { OwnWrites::BeforeStatement },
             table,
             transaction: &run.running.transaction,
             lock,
@@ -144,7 +146,7 @@ impl<'p> Reader<'p> {
     fn options(&self) -> GetOptions {
         GetOptions {
             lock: self.lock,
-            own_writes: OwnWrites::BeforeStatement,
+            own_writes: self.own_writes,
             kind: self.kind,
             is_claim: false,
             skips_absent: true,

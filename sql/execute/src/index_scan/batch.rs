@@ -11,12 +11,15 @@
 use futures::future::try_join_all;
 use shortcuts::Shortcut;
 use sql_error::SqlError;
-use txn::{KeyValue, Page, ScanRequest, Transaction};
+use txn::{KeyValue, Page, ReadKind, ScanRequest, Span, Transaction};
 
 use super::{Bucket, IndexScan};
 
 /// The most concurrent requests.
 const REQUESTS_MAX: usize = 128;
+
+/// The most spans in one request of a constraint check.
+const SEARCHED_SPANS_MAX: usize = 1024;
 
 /// Fewer spans than this are read separately: a shared scan that ends early costs another round.
 const SHARED_SPANS_MIN: usize = 16;
@@ -56,7 +59,15 @@ pub(crate) async fn fill_together(
         if is_shared {
             buckets.sort_by(|one, other| one.start().cmp(other.start()));
         }
-        for groups in group(&mut buckets, is_shared).chunks_mut(REQUESTS_MAX) {
+        let (mut searched, mut scanned): (Vec<_>, Vec<_>) =
+            group(&mut buckets, is_shared).into_iter().partition(Group::is_search);
+        for groups in searched.chunks_mut(SEARCHED_SPANS_MAX) {
+            let Some(room @ 1..) = limits.total_bytes.checked_sub(bytes) else { return Ok(rows) };
+            let (found_rows, found_bytes) = Box::pin(search(groups, transaction, room)).await?;
+            rows += found_rows;
+            bytes += found_bytes;
+        }
+        for groups in scanned.chunks_mut(REQUESTS_MAX) {
             if bytes >= limits.total_bytes {
                 return Ok(rows);
             }
@@ -98,7 +109,32 @@ fn group<'a, 'b>(mut buckets: &'a mut [&'b mut Bucket], is_shared: bool) -> Vec<
     groups
 }
 
+/// Reads [searches](Group::is_search) with one request. Returns the number of rows and bytes.
+async fn search(
+    groups: &mut [Group<'_, '_>],
+    transaction: &Transaction,
+    max_bytes: u64,
+) -> Result<(usize, u64), SqlError> {
+    let span = |group: &Group<'_, '_>| Span { start: group.request.start.clone(), end: group.request.end.clone() };
+    let spans = Vec::from_iter(groups.iter().map(span));
+    let pages = transaction.search_spans(&spans, ReadKind::Constraint, false, max_bytes).await?;
+
+    let (mut rows, mut bytes) = (0, 0);
+    for (group, page) in groups.iter_mut().zip(pages) {
+        rows += page.rows.len();
+        bytes += page.rows.iter().map(size).sum::<u64>();
+        group.members[0].rows = page.rows.into();
+        group.members[0].rest = page.resume.map(|rest| group.request.clone().resumed(rest));
+    }
+    Ok((rows, bytes))
+}
+
 impl Group<'_, '_> {
+    /// Whether it is a single span of a constraint check. Those have no row limit, so many can share a request.
+    fn is_search(&self) -> bool {
+        self.members.len() == 1 && self.request.kind == ReadKind::Constraint && !self.request.reverse
+    }
+
     /// Returns the number of rows read, and of bytes kept.
     async fn read(&mut self, transaction: &Transaction, limits: BatchLimits) -> Result<(usize, u64), SqlError> {
         if let [only] = &mut *self.members {

@@ -1,40 +1,27 @@
 //! Foreign keys with a partitioned table at either end.
 //!
 //! A referenced key includes the partition key, so it is looked up in one partition. Referencing rows are searched for
-//! in every partition.
+//! in every partition, unless the foreign key includes their partition key too.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use shortcuts::Shortcut;
+use sql_bind::oid_dependence::routing_depends_on_ids;
 use sql_catalog::partition_map::PartitionMap;
 use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, KeySide, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
 
-use super::{ForeignKey, lost};
+use super::{ForeignKey, Keys, lost};
 use crate::Running;
 use crate::deferred::Check;
 use crate::dml::search::values_at;
 
-/// Caches the bounds of the partitioned tables that keys have passed through.
-#[derive(Default)]
-pub(super) struct KeyRouter(Mutex<BTreeMap<u32, PartitionMap>>);
-
-impl KeyRouter {
-    /// The ID of the direct partition of `table` that holds a partition key.
-    fn find(&self, catalog: &Catalog, table: &Table, key: &[Datum]) -> Result<Option<u32>, SqlError> {
-        let mut maps = self.0.lock();
-        let map = match maps.entry(table.id) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(PartitionMap::new(catalog, table)?),
-        };
-        // A transaction may still see a partition that is being detached, but must not refer to it.
-        Ok(map.find(key)?.filter(|partition| !partition.is_detach_pending).map(|partition| partition.id))
-    }
-}
+/// A foreign key's clone in one partition, and the keys that its rows may refer to.
+type Leaf<'a, 'k> = (ForeignKey<'a>, Cow<'a, Keys<'k>>);
 
 impl<'c> ForeignKey<'c> {
     /// The error for the first of these rows that is referenced. They are in a former partition of the referenced table.
@@ -76,6 +63,62 @@ impl<'c> ForeignKey<'c> {
         Ok(leaves)
     }
 
+    /// Those of its [leaves](Self::leaves) that may have children of these keys.
+    pub(super) fn leaves_for<'a, 'k>(
+        &'a self,
+        running: &'a Running,
+        keys: &'a Keys<'k>,
+    ) -> Result<Vec<Leaf<'a, 'k>>, SqlError> {
+        let (mut leaves, mut todo) = (Vec::new(), Vec::new());
+        todo.extend((!keys.is_empty()).then_some((self.table, self.descriptor, Cow::Borrowed(keys))));
+
+        while let Some((table, descriptor, keys)) = todo.pop() {
+            let key = ForeignKey::new(&running.catalog, table, descriptor)?;
+            if !table.is_partitioned() {
+                leaves.push((key, keys));
+                continue;
+            }
+
+            let mut routed = key.route(running, &keys);
+            for partition in running.catalog.children(table.id) {
+                // A partition that is being detached may be missing from the map, but still has the constraint.
+                let own_keys = match routed.as_mut().filter(|_| !partition.is_detach_pending) {
+                    Some(routed) => routed.remove(&partition.id).map(Cow::Owned),
+                    None => Some(keys.clone()),
+                };
+                let Some(own_keys) = own_keys else { continue };
+                let clone = partition.foreign_keys.iter().find(|own| own.parent == Some(descriptor.id));
+                todo.push((&**partition, clone.ok_or_else(|| lost(descriptor))?, own_keys));
+            }
+        }
+
+        leaves.reverse();
+        Ok(leaves)
+    }
+
+    /// Groups keys by the direct partition that holds their children. `None` if they do not determine it.
+    fn route<'k>(&self, running: &Running, keys: &Keys<'k>) -> Option<BTreeMap<u32, Keys<'k>>> {
+        let place = |column: &ColumnDescriptor| {
+            let place = self.descriptor.columns.iter().position(|id| *id == column.id)?;
+            (self.conversion.is_searchable(place) && self.collator(place).is_none()).then_some(place)
+        };
+        let places = self.table.partition_columns().map(place).collect::<Option<Vec<_>>>()?;
+        if routing_depends_on_ids(&running.catalog, self.table) || !Shortcut::PartitionPruning.is_taken() {
+            return None;
+        }
+
+        let map = PartitionMap::shared(&running.catalog, self.table).ok()?;
+        let mut routed = BTreeMap::<u32, Keys<'k>>::new();
+        for (encoded, key) in keys {
+            if let Some(values) = self.searched_values(key.1, &running.view.types)
+                && let Some(partition) = map.find(&values_at(&values, &places)).ok()?
+            {
+                routed.entry(partition.id).or_default().insert(encoded.clone(), *key);
+            }
+        }
+        Some(routed)
+    }
+
     /// The positions of the referenced columns in the referenced table or in one of its partitions.
     pub(super) fn referenced_positions_in(&self, table: &Table) -> Vec<usize> {
         if table.id == self.referenced.id {
@@ -101,7 +144,10 @@ impl<'c> ForeignKey<'c> {
         let mut table: &Table = self.referenced;
         while table.is_partitioned() {
             let values = table.partition_columns().map(value).collect::<Result<Row, _>>()?;
-            let Some(partition) = self.router.find(catalog, table, &values)?.and_then(|id| catalog.table(id)) else {
+            let map = PartitionMap::shared(catalog, table)?;
+            // A transaction may still see a partition that is being detached, but must not refer to it.
+            let found = map.find(&values)?.filter(|partition| !partition.is_detach_pending);
+            let Some(partition) = found.and_then(|partition| catalog.table(partition.id)) else {
                 break;
             };
             index = partition

@@ -3,7 +3,6 @@
 //! PostgreSQL enforces a key by queries that run as those owners, and so fails if they have revoked their own privileges.
 
 use sql_catalog::{Privileges, ReferentialAction, Table};
-use sql_context::Row;
 use sql_error::SqlError;
 
 use super::{ForeignKey, action_of};
@@ -11,13 +10,12 @@ use crate::Running;
 
 impl ForeignKey<'_> {
     /// For validating existing rows. The owner needs nothing if the current user can read both sides.
-    pub fn require_for_validation(&self, running: &Running, rows: &[Row]) -> Result<(), SqlError> {
+    pub(super) fn require_for_validation(&self, running: &Running) -> Result<(), SqlError> {
         let user = running.catalog.enabled_in(&running.view);
         let may_read = user.require_on_columns(self.table, &self.positions, Privileges::SELECT).is_ok()
             && user.require_on_columns(self.referenced, &self.referenced_positions, Privileges::SELECT).is_ok();
 
-        let has_key = |row: &Row| self.positions.iter().all(|position| !row[*position].is_null());
-        if may_read || !rows.iter().any(has_key) { Ok(()) } else { self.require_for_reference(running) }
+        if may_read { Ok(()) } else { self.require_for_reference(running) }
     }
 
     /// For finding and locking a referenced row.

@@ -1,0 +1,61 @@
+//! Validates a table's rows against a foreign key.
+//!
+//! The reads are not verified at the commit. A table lock or a fixed snapshot keeps them valid.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use sql_catalog::{ForeignKeyDescriptor, Table};
+use sql_context::cpu::TimeSlice;
+use sql_error::SqlError;
+use sql_plan::foreign_key::plan_validation;
+use sql_storage::pack;
+use sql_types::Datum;
+use txn::ReadKind;
+
+use super::ForeignKey;
+use crate::Running;
+use crate::executor::CheckRows;
+
+/// The most rows whose parents are looked up together, if the join has not found them.
+const PAGE_ROWS: usize = 2048;
+
+/// Validates the rows of one table, without those of its partitions. Adds their number to `scanned` as it goes.
+///
+/// # Errors
+/// 23503 for the first row at fault; 42501; those of reading.
+pub async fn verify_foreign_key(
+    running: &Running,
+    table: &Arc<Table>,
+    descriptor: &ForeignKeyDescriptor,
+    scanned: Option<&AtomicU64>,
+) -> Result<(), SqlError> {
+    let key = ForeignKey::new(&running.catalog, table, descriptor)?;
+    let plan = plan_validation(&key.queries(running, table))?;
+    let mut slice = TimeSlice::begin();
+
+    let mut rows = CheckRows::new(&plan, running, ReadKind::Unverified);
+    while let Some(mut page) = rows.next(PAGE_ROWS).await? {
+        slice.give_way().await;
+        if let Some(scanned) = scanned {
+            scanned.fetch_add(page.len() as u64, Ordering::Relaxed);
+        }
+        if page.iter().any(|row| !row.iter().any(Datum::is_null)) {
+            key.require_for_validation(running)?;
+        }
+
+        let mut seen = BTreeSet::new();
+        page.retain_mut(|row| row.pop() != Some(Datum::Bool(true)) && seen.insert(packed(row)));
+        if let Some((_, error)) = key.violations_of(running, page).await?.into_iter().next() {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+fn packed(values: &[Datum]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    values.iter().for_each(|value| pack(&mut bytes, value));
+    bytes
+}
