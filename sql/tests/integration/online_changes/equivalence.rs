@@ -120,6 +120,32 @@ fn a_write_is_skipped_only_for_a_constraint_that_takes_effect() {
 }
 
 #[test]
+fn a_write_that_cannot_wait_for_the_job_is_not_skipped() {
+    in_runtime(async {
+        let mut cluster = Cluster::start().await;
+        let closed = cluster.gate.open.lock().await;
+
+        let writes = Box::pin(async {
+            cluster.gate.reached.notified().await;
+            for level in ["READ COMMITTED", "SERIALIZABLE"] {
+                for write in [
+                    "INSERT INTO t VALUES (51, 50) ON CONFLICT DO NOTHING",
+                    "DO 'BEGIN INSERT INTO t VALUES (51, 50); EXCEPTION WHEN OTHERS THEN NULL; END'",
+                ] {
+                    let begin = format!("BEGIN ISOLATION LEVEL {level}; INSERT INTO t VALUES (50, 50)");
+                    run(&mut cluster.client, &begin).await.expect("begun");
+                    assert_eq!(run(&mut cluster.client, write).await.expect_err(write).code, "40001", "{write}");
+                    run(&mut cluster.client, "ROLLBACK").await.expect("rolled back");
+                }
+            }
+            drop(closed);
+        });
+        let (changed, ()) = tokio::join!(Box::pin(run(&mut cluster.ddl, "ALTER TABLE t ADD UNIQUE (u)")), writes);
+        changed.expect("added");
+    });
+}
+
+#[test]
 fn a_write_outlasts_the_constraint_of_a_job_that_fails() {
     for constraint in ["UNIQUE (u)", "EXCLUDE (u WITH =)", "CHECK (n < 9)", "FOREIGN KEY (n) REFERENCES p"] {
         for begin in ["BEGIN", "BEGIN; SELECT 1", "BEGIN ISOLATION LEVEL READ COMMITTED; SAVEPOINT s"] {
