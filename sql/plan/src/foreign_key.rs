@@ -8,8 +8,10 @@
 //!
 //! A search never prefers a scan to an index, however small its table: it conflicts with the writers of all that it reads.
 
+mod action;
 mod cache;
 
+pub use action::ActionPlan;
 pub use cache::ChildSearches;
 
 use std::collections::BTreeSet;
@@ -67,6 +69,15 @@ pub fn plan_validation(queries: &ForeignKeyQueries<'_>) -> Result<Arc<QueryPlan>
     let joins =
         !queries.referenced.is_partitioned() && queries.converts_exactly() && Shortcut::ForeignKeyJoins.is_taken();
     queries.validation(joins).map(plan)
+}
+
+/// Plans the lookup of one parent, for EXPLAIN. The executor reads those keys without operators, so that the checks of
+/// all foreign keys share a request.
+///
+/// # Errors
+/// As [`plan_validation`].
+pub fn plan_parent_lookup(queries: &ForeignKeyQueries<'_>) -> Result<Arc<QueryPlan>, SqlError> {
+    queries.parent().map(plan)
 }
 
 fn plan(query: BoundQuery) -> Arc<QueryPlan> {

@@ -109,6 +109,40 @@ fn a_validation_reports_its_first_row_at_fault() {
     });
 }
 
+#[test]
+fn explain_analyze_shows_checks_and_actions() {
+    with_session(async |client| {
+        let tables = "CREATE TABLE p (k int PRIMARY KEY); INSERT INTO p VALUES (1), (2), (3);
+            CREATE TABLE c (k int REFERENCES p ON DELETE CASCADE); CREATE INDEX ON c (k)";
+        ok(client, tables).await;
+
+        for (statement, expected) in [
+            (
+                "INSERT INTO c VALUES (1), (1), (2), (2)",
+                ["Parent Check c_k_fkey", "p_pkey on p (actual rows=1 loops=2)"],
+            ),
+            ("DELETE FROM p WHERE k < 3", ["Delete on c", "c_k_idx on c (actual rows=2 loops=2)"]),
+        ] {
+            let explain = format!("EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF) {statement}");
+            let plan = format!("{:?}", run(client, &explain).await.expect(statement));
+            assert!(expected.iter().all(|part| plan.contains(part)), "{plan}");
+        }
+    });
+}
+
+#[test]
+fn a_prepared_statement_follows_changes_to_its_actions() {
+    with_session(async |client| {
+        let tables = "CREATE TABLE p (k int PRIMARY KEY); INSERT INTO p SELECT generate_series(1, 9);
+            CREATE TABLE c (k int DEFAULT 8 REFERENCES p ON DELETE SET DEFAULT); INSERT INTO c VALUES (1), (2), (3);
+            PREPARE first AS DELETE FROM p WHERE k = (SELECT min(k) FROM p)";
+        for text in [tables, "EXECUTE first", "EXECUTE first", "ALTER TABLE c ALTER k SET DEFAULT 9", "EXECUTE first"] {
+            ok(client, text).await;
+        }
+        assert_eq!(number(client, "SELECT sum(k) FROM c").await, 8 + 8 + 9);
+    });
+}
+
 fn with_session(test: impl AsyncFnOnce(&mut Session)) {
     in_runtime(async {
         let [node, _far] = near_and_far().await;

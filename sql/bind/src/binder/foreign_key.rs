@@ -1,7 +1,6 @@
 //! The queries that enforce a foreign key.
 //!
-//! They see all rows of one table, regardless of privileges, policies, inheritance and user-defined operators. Each
-//! returns the referencing columns first.
+//! They see all rows of one table, regardless of privileges, policies, inheritance and user-defined operators.
 
 use std::sync::Arc;
 
@@ -67,6 +66,22 @@ impl ForeignKeyQueries<'_> {
         let keys = Rel::leaf(Node::Step(StepSource::OldRows, "keys".to_owned(), ids));
         let rel = keys.join(JoinKind::Left, children.filter(self.has_key(&outputs)), on);
         Ok(BoundQuery { rel, outputs, columns: binder.columns })
+    }
+
+    /// `SELECT FROM parent WHERE key = ($1, …)`.
+    ///
+    /// # Errors
+    /// As [`Self::children_of_one`].
+    pub fn parent(&self) -> Result<BoundQuery> {
+        let mut binder = Binder::new(self.context, "", &[]);
+        let (parents, keys) = scan(&mut binder, self.referenced, &self.descriptor.referenced_columns, false)?;
+
+        let mut conditions = Vec::new();
+        for (place, key) in keys.into_iter().enumerate() {
+            let value = Expr::new(Op::Param(place), Vec::new(), key.ty.clone());
+            conditions.push(self.equality(&binder, place, [key, value])?);
+        }
+        Ok(BoundQuery { rel: parents.filter(conditions), outputs: Vec::new(), columns: binder.columns })
     }
 
     /// `SELECT key, parent IS NOT NULL FROM child LEFT JOIN parent`, or `SELECT key, false FROM child` unless it `joins`.

@@ -24,7 +24,7 @@ use super::options::{CopyFormat, CopyOptions};
 use super::preamble::Preamble;
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
-use crate::dml::constraints::end_statement;
+use crate::dml::constraints::{Actions, end_statement};
 use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
 use crate::dml::routing::RoutedRow;
@@ -339,7 +339,7 @@ impl CopyIn {
             self.running.catalog.statistics.count_modified(self.table.id, self.written as usize);
         }
         self.new_rows.rules.end(&self.running, &mut self.unchecked).await?;
-        end_statement(&self.running, self.unchecked).await?;
+        end_statement(&self.running, &Actions::default(), self.unchecked).await?;
         Ok(format!("COPY {}", self.written))
     }
 

@@ -16,6 +16,7 @@ use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
 use super::pending::{ConstraintBatch, Event, Pending, Removal};
 use super::references::{existing, look_up, look_up_last};
+pub use super::referential_action::Actions;
 use super::referential_action::act;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
@@ -30,14 +31,14 @@ const WINDOW_EVENTS: usize = 512;
 const WINDOW_ROWS_MAX: usize = 16_384;
 
 /// Does what a statement has left to be done, or puts it off where its constraint is deferred.
-pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<(), SqlError> {
+pub async fn end_statement(running: &Running, actions: &Actions, mut pending: Pending) -> Result<(), SqlError> {
     if let Some(references) = pending.take_references(1) {
         look_up_last(running, references, &mut pending).boxed().await?;
     }
     while let Some((exclusions, events)) = pending.take() {
         let exclusions = ConstraintBatch { checks: exclusions, ..ConstraintBatch::default() };
-        process_batch(running, exclusions, &mut pending).boxed().await?;
-        process_all(running, events, &mut pending).boxed().await?;
+        process_batch(running, actions, exclusions, &mut pending).boxed().await?;
+        process_all(running, actions, events, &mut pending).boxed().await?;
         if let Some(references) = pending.take_references(1) {
             look_up(running, references, &mut pending).boxed().await?;
         }
@@ -54,7 +55,12 @@ pub async fn end_statement(running: &Running, mut pending: Pending) -> Result<()
 }
 
 /// Processes events in their order. Those that will search the same foreign key share a [temporary index](crate::referrers).
-async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pending) -> Result<(), SqlError> {
+async fn process_all(
+    running: &Running,
+    actions: &Actions,
+    events: Vec<Event>,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
     let events = defer_triggers(running, events)?;
 
     let mut scanned = Vec::new();
@@ -69,7 +75,7 @@ async fn process_all(running: &Running, events: Vec<Event>, pending: &mut Pendin
         let window = Vec::from_iter(events.by_ref().take(Shortcut::ReferrerIndex.threshold(WINDOW_EVENTS)));
         let _looked_up = read_ahead(running, &window).await?;
         for event in window {
-            process(running, event, pending).boxed().await?;
+            process(running, actions, event, pending).boxed().await?;
         }
     }
     drop(scanned);
@@ -150,11 +156,11 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
     repeated
 }
 
-async fn process(running: &Running, event: Event, pending: &mut Pending) -> Result<(), SqlError> {
+async fn process(running: &Running, actions: &Actions, event: Event, pending: &mut Pending) -> Result<(), SqlError> {
     match event {
-        Event::Batch(batch) => process_batch(running, batch, pending).await,
+        Event::Batch(batch) => process_batch(running, actions, batch, pending).await,
         Event::Action(removal, key) => {
-            Box::pin(act(running, removal, &[&key], pending)).await?;
+            Box::pin(act(running, actions, removal, &[&key], pending)).await?;
             if pending.finish_actions(1) { Ok(()) } else { recheck(running, pending.take_failed(), None).await }
         }
         Event::RowTrigger(call) => {
@@ -174,7 +180,12 @@ async fn process(running: &Running, event: Event, pending: &mut Pending) -> Resu
 }
 
 /// Processes a batch one constraint at a time, and reports the violation of its earliest event.
-async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &mut Pending) -> Result<(), SqlError> {
+async fn process_batch(
+    running: &Running,
+    actions: &Actions,
+    mut batch: ConstraintBatch,
+    pending: &mut Pending,
+) -> Result<(), SqlError> {
     let deferred = Checks::from_iter(batch.checks.extract_if(.., |subject, _| is_deferred(running, *subject)));
 
     let mut first: Option<(EventOrder, SqlError)> = None;
@@ -182,7 +193,7 @@ async fn process_batch(running: &Running, mut batch: ConstraintBatch, pending: &
         let events = before(events, first.as_ref());
         match step {
             _ if events.is_empty() => {}
-            Step::Act(removal) => Box::pin(act(running, removal, &keys_of(events), pending)).await?,
+            Step::Act(removal) => Box::pin(act(running, actions, removal, &keys_of(events), pending)).await?,
             Step::Check(subject) => {
                 let found = Box::pin(first_violation(running, subject, &keys_of(events))).await?;
                 let are_arbitrated = pending.take_arbitrated(subject.constraint) >= events.len();

@@ -11,6 +11,7 @@ mod children;
 mod conversion;
 mod partitions;
 mod privileges;
+mod profile;
 mod search;
 mod validation;
 
@@ -37,6 +38,7 @@ use super::search::values_at;
 use crate::Running;
 use crate::codec::{key_prefix, row_key};
 use crate::deferred::{Check, EventOrder, Subject, restricted_deferral};
+use crate::profile::Stopwatch;
 use crate::regional::{home, rivals_of};
 use crate::row_lock::are_identical;
 
@@ -81,7 +83,7 @@ impl<'c> ForeignKey<'c> {
     }
 
     /// Its queries. `table` is its own table.
-    fn queries<'a>(&'a self, running: &'a Running, table: &'a Arc<Table>) -> ForeignKeyQueries<'a> {
+    pub(super) fn queries<'a>(&'a self, running: &'a Running, table: &'a Arc<Table>) -> ForeignKeyQueries<'a> {
         let ForeignKey { descriptor, referenced, collators, .. } = self;
         ForeignKeyQueries { context: running.functions(), descriptor, table, referenced, collators }
     }
@@ -137,8 +139,10 @@ impl<'c> ForeignKey<'c> {
         let mut missing = Vec::from_iter(0..keys.len());
         if why != Check::Restriction {
             let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
+            let watch = Stopwatch::start(&running.profile);
             let found = are_there(running, &stored, ReadKind::Existence).await?;
             missing.retain(|at| !found[*at]);
+            self.count_parents(running, keys.len(), keys.len() - missing.len(), watch.elapsed())?;
         }
 
         let keys = Vec::from_iter(missing.iter().map(|at| keys[*at]));

@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, Either, select, select_all};
 use sql_error::SqlError;
 use sql_plan::physical::{QueryPlan, SharedCte};
 
-use super::constraints::end_statement;
+use super::constraints::{Actions, end_statement};
 use super::operator::MutationOperator;
 use super::pending::Pending;
 use super::returning::Changed;
@@ -29,13 +29,14 @@ pub struct WriteProgram {
     main: Option<MutationOperator>,
     /// The same for each WITH item.
     ctes: Vec<Option<MutationOperator>>,
+    actions: Actions,
 }
 
 impl WriteProgram {
     /// Builds the operators.
     pub fn new(plan: Arc<QueryPlan>) -> Self {
         let ctes = plan.ctes.iter().map(|cte| MutationOperator::of(&cte.plan)).collect();
-        WriteProgram { main: MutationOperator::of(&plan), ctes, plan }
+        WriteProgram { main: MutationOperator::of(&plan), ctes, plan, actions: Actions::default() }
     }
 
     /// Executes INSERT, UPDATE, DELETE or MERGE.
@@ -65,7 +66,7 @@ impl WriteProgram {
         if !self.ctes.is_empty() {
             Box::pin(self.write_unread_ctes(&running, &mut pending)).await?;
         }
-        end_statement(&running, pending).await.map(|()| changed)
+        end_statement(&running, &self.actions, pending).await.map(|()| changed)
     }
 
     async fn query_rows(&self, mut running: Running, demand: Demand) -> Result<RowStream, SqlError> {
@@ -81,7 +82,7 @@ impl WriteProgram {
         let rows = if runs_first { Some(self.all_rows(&running, demand).await?) } else { None };
 
         self.write_unread_ctes(&running, &mut pending).await?;
-        end_statement(&running, pending).await?;
+        end_statement(&running, &self.actions, pending).await?;
         match rows {
             Some(rows) => Ok(rows),
             None => execute_for(&self.plan, &running, demand).await,
@@ -134,7 +135,7 @@ impl WriteProgram {
             Either::Left(((failed, ..), _)) => failed.and(Err(SqlError::internal("a WITH query stopped early")))?,
             Either::Right((result, _)) => result?,
         };
-        end_statement(running, pending).await.map(|()| result)
+        end_statement(running, &self.actions, pending).await.map(|()| result)
     }
 
     /// Produces the rows of a WITH item as readers ask for them. Runs until it fails or is dropped.

@@ -3,7 +3,8 @@
 //! A key that is found needs nothing more. One that is missing is checked again in its row's turn at the end of the
 //! statement. A deferred constraint looks its keys up, and locks their rows, only at the commit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
@@ -16,7 +17,8 @@ use super::parent_key::{ParentKey, are_there};
 use super::pending::{Pending, Reference};
 use crate::Running;
 use crate::codec::is_possible;
-use crate::deferred::Check;
+use crate::deferred::{Check, Subject};
+use crate::profile::Stopwatch;
 
 /// Beyond so many deferred keys, a transaction looks parents up at once, so that it keeps only the missing ones.
 const DEFERRED_KEYS_MAX: usize = 16_384;
@@ -29,11 +31,35 @@ pub(super) async fn look_up(
 ) -> Result<(), SqlError> {
     let is_due = |reference: &&Reference| !waits_for_commit(running, reference);
     let keys = references.iter().map(|(_, reference)| reference).filter(is_due).map(|due| due.stored.clone()).collect();
+    let watch = Stopwatch::start(&running.profile);
     let found = existing(running, keys).await?;
+    if running.profile.is_some() {
+        count(running, references.iter().map(|(_, reference)| reference).filter(is_due), &found, watch.elapsed())?;
+    }
 
     let mut seen = BTreeSet::new();
     references.retain(|(_, one)| !found.contains(&one.stored) && seen.insert((one.subject, one.stored.clone())));
     pending.check_in_turn(references)
+}
+
+/// Counts lookups for EXPLAIN ANALYZE. They have shared their requests, so each constraint gets the whole time.
+fn count<'r>(
+    running: &Running,
+    references: impl Iterator<Item = &'r Reference>,
+    found: &BTreeSet<ParentKey>,
+    took: Duration,
+) -> Result<(), SqlError> {
+    let mut keys = BTreeMap::<Subject, BTreeSet<ParentKey>>::new();
+    for reference in references {
+        keys.entry(reference.subject).or_default().insert(reference.stored.clone());
+    }
+
+    for (subject, keys) in keys {
+        if let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) {
+            key.count_parents(running, keys.len(), keys.intersection(found).count(), took)?;
+        }
+    }
+    Ok(())
 }
 
 /// Locks and returns those of these parents that exist.

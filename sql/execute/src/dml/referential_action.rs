@@ -5,21 +5,18 @@
 //! triggers. Its AFTER triggers join the statement's queue and run as the statement's user, as in PostgreSQL 15.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shortcuts::Shortcut;
-use sql_bind::Binder;
-use sql_bind::dml::{Assignments, BoundChange, default_of};
-use sql_bind::tree::Expr;
-use sql_catalog::{Privileges, ReferentialAction, Table};
+use sql_catalog::{Catalog, Privileges, ReferentialAction, Table};
 use sql_context::Row;
 use sql_context::activity::Activity;
 use sql_context::memory::Hold;
 use sql_error::{RetryScope, SqlError, code};
-use sql_plan::physical::{ChangePlan, Projection};
-use sql_types::{Datum, PgType};
+use sql_plan::foreign_key::ActionPlan;
+use sql_plan::physical::Projection;
 use txn::{Isolation, LockStrength, Timestamp};
 
 use super::error_detail::redaction_for;
@@ -39,9 +36,44 @@ const FOUND_BYTES: usize = 64;
 /// The most rows that are locked before the first is changed.
 const LOCKED_AHEAD_MAX: usize = 8 * BATCH_ROWS;
 
+/// The actions that a cached statement has run so far. Like the statement, they depend on its session's settings.
+#[derive(Default)]
+pub struct Actions(Mutex<BTreeMap<Removal, Arc<Action>>>);
+
+/// The executable form of an [`ActionPlan`].
+struct Action {
+    planned_under: Weak<Catalog>,
+    change: RowChange,
+    values: Option<Projection>,
+}
+
+impl Actions {
+    fn get(
+        &self,
+        running: &Running,
+        removal: Removal,
+        plan: impl FnOnce() -> Result<ActionPlan, SqlError>,
+    ) -> Result<Arc<Action>, SqlError> {
+        let planned_under = Arc::downgrade(&running.catalog);
+        if let Some(known) = self.0.lock().get(&removal)
+            && known.planned_under.ptr_eq(&planned_under)
+            && Shortcut::ForeignKeyPlans.is_taken()
+        {
+            return Ok(known.clone());
+        }
+
+        let ActionPlan { change, values } = plan()?;
+        let action =
+            Arc::new(Action { planned_under, change: RowChange::new(&change).locking_assigned_keys(), values });
+        self.0.lock().insert(removal, action.clone());
+        Ok(action)
+    }
+}
+
 /// Acts on keys that went, each with the one that it became behind it. What that changes may leave more to be done.
 pub(super) async fn act(
     running: &Running,
+    actions: &Actions,
     removal: Removal,
     keys: &[&Row],
     pending: &mut Pending,
@@ -57,7 +89,8 @@ pub(super) async fn act(
     let _level = TriggerLevel::enter(&running.view.activity);
     let postponed = running.deferred.postponed.mark();
     let owner = Actor::ReferentialAction(table).context(running)?;
-    let changed = change_referring_rows(&owner, table, &foreign_key, removal.is_update, &sorted, pending).await;
+    let actions = if running.changed_view().is_some() { &Actions::default() } else { actions };
+    let changed = change_referring_rows(&owner, actions, table, &foreign_key, removal, &sorted, pending).await;
 
     let redaction = || redaction_for(running.functions().to_owned());
     running.deferred.postponed.amend(postponed, redaction);
@@ -92,9 +125,10 @@ impl Drop for TriggerLevel<'_> {
 
 async fn change_referring_rows(
     running: &Running,
+    actions: &Actions,
     table: &Arc<Table>,
     foreign_key: &ForeignKey<'_>,
-    is_update: bool,
+    removal @ Removal { is_update, .. }: Removal,
     keys: &Keys<'_>,
     pending: &mut Pending,
 ) -> Result<(), SqlError> {
@@ -123,10 +157,8 @@ async fn change_referring_rows(
     }
 
     let width = foreign_key.positions.len();
-    let new_values = new_values(running, foreign_key, action, &set)?;
-    let assignments = (!deletes).then(|| Assignments::of_columns(&set));
-    let change = RowChange::new(&ChangePlan::new(BoundChange::bind(table, assignments, running.functions())?))
-        .locking_assigned_keys();
+    let plan = || ActionPlan::new(&foreign_key.queries(running, table), action, (!deletes).then_some(&set));
+    let Action { change, values: new_values, .. } = &*actions.get(running, removal, plan)?;
     let mut held = HeldRows::new(found.len() > 1);
     change.rules.begin(running, pending).await?;
     let leaves = foreign_key.leaves(&running.catalog)?;
@@ -138,13 +170,21 @@ async fn change_referring_rows(
         }
         for rows in batch.chunks(if is_row_by_row { 1 } else { BATCH_ROWS }) {
             let mut values: Vec<Row> = rows.iter().map(|(_, (_, key))| key[width..].to_vec()).collect();
-            if !deletes {
-                values = project(&new_values, running, values).await?;
+            if let Some(new_values) = new_values {
+                values = project(new_values, running, values).await?;
             }
             let wanted = rows.iter().map(|(row_key, _)| row_key.clone()).zip(values).collect();
             let mut locked = change.lock_found(running, wanted).await?;
             drop_departed(running, &leaves, keys, rows, found_at, &mut locked)?;
-            let (_, changed) = change.apply(running, locked, !shared.is_empty(), &mut held, pending).await?;
+            let (count, changed) = change.apply(running, locked, !shared.is_empty(), &mut held, pending).await?;
+            if let Some(profile) = &running.profile {
+                profile.count_written(
+                    &foreign_key.label(),
+                    if deletes { "DELETE" } else { "UPDATE" },
+                    &table.name,
+                    count,
+                );
+            }
             for row in changed {
                 let key = match change.rules.hierarchy {
                     Some(_) => change.key_of(row.into_iter().skip(table.columns.len()))?,
@@ -201,15 +241,14 @@ async fn find_children<'k>(
     let transaction = &running.transaction;
     loop {
         let (mark, snapshot) = (transaction.mark_checks(), transaction.read_timestamp());
-        let found = Mutex::new((Vec::<Child<'k>>::new(), running.memory.nothing()));
+        let mut found = Vec::<Child<'k>>::new();
+        let mut held = running.memory.nothing();
         let keep = |row_key: Bytes, key| {
-            let (rows, held) = &mut *found.lock();
-            // Copied: it may be a piece of a whole page.
-            rows.push((Bytes::copy_from_slice(&row_key), key));
-            held.grow(FOUND_BYTES + row_key.len()).map(|()| None::<()>)
+            held.grow(FOUND_BYTES + row_key.len())?;
+            found.push((row_key, key));
+            Ok(None::<()>)
         };
         foreign_key.referring_rows(running, keys, keep).await?;
-        let (mut found, held) = found.into_inner();
         found.sort_by_key(|(_, (order, _))| *order);
 
         let locked_ahead = Shortcut::LateChildLocks.threshold(LOCKED_AHEAD_MAX);
@@ -257,31 +296,4 @@ fn drop_departed(
         return Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement));
     }
     Ok(())
-}
-
-/// Makes the values of the referencing columns at the positions in `set`, of the new key.
-fn new_values(
-    running: &Running,
-    key: &ForeignKey<'_>,
-    action: ReferentialAction,
-    set: &[usize],
-) -> Result<Projection, SqlError> {
-    let mut binder = Binder::new(running.functions(), "", &[]);
-    binder.add_table(key.referenced)?;
-    let value = |(position, referenced): (&usize, &usize)| {
-        let column = &key.table.columns[*position];
-        match action {
-            ReferentialAction::SetDefault => default_of(column, &running.catalog, &running.view),
-            ReferentialAction::SetNull => binder.assign(Expr::constant(Datum::Null, PgType::Unknown), column),
-            _ => binder.assign(binder.column(*referenced), column),
-        }
-    };
-    let values = key
-        .positions
-        .iter()
-        .zip(&key.referenced_positions)
-        .filter(|(own, _)| set.contains(own))
-        .map(value)
-        .collect::<Result<_, _>>()?;
-    Ok(Projection::new(key.referenced_positions.clone(), values, &binder.columns))
 }

@@ -71,6 +71,10 @@ impl ForeignKey<'_> {
         keys: &Keys<'k>,
         visit: &mut Visitor<'_, 'k>,
     ) -> Result<bool, SqlError> {
+        if let Some(profile) = &running.profile {
+            profile.attach(&self.label(), plan);
+        }
+
         let mut rows = CheckRows::new(plan, running, ReadKind::Constraint);
         while let Some(page) = rows.next(PAGE_ROWS).await? {
             for row in page {
