@@ -332,7 +332,7 @@ fn rows_that_predate_an_unvalidated_key_fail_no_commit() {
         let tables = "CREATE TABLE words (word text PRIMARY KEY); INSERT INTO words VALUES (repeat('x', 30000));
             CREATE TABLE uses (word text REFERENCES words); SET temp_file_limit = 0;
             CREATE TABLE legacy AS SELECT 99 AS p; ALTER TABLE legacy ADD FOREIGN KEY (p) REFERENCES p NOT VALID;
-            CREATE TABLE notes (note text UNIQUE DEFERRABLE)";
+            CREATE EXTENSION IF NOT EXISTS btree_gist; CREATE TABLE notes (note text, EXCLUDE USING gist (note WITH <>))";
         run(&mut one, tables).await.expect("created");
         run(&mut other, "SET session_replication_role = replica").await.expect("set");
 
@@ -352,27 +352,23 @@ fn rows_that_predate_an_unvalidated_key_fail_no_commit() {
     });
 }
 
-/// The value is too large to announce, and the upsert's statement is held up before it writes its intents.
+/// The writer's statement is held up, so only its announcement can show the value.
 #[test]
-fn an_upsert_that_no_lock_protects_must_be_retried() {
+fn an_upsert_waits_for_the_writer_of_a_long_value() {
     with_sessions("weak", async |_, mut one, mut other| {
         run(&mut one, "CREATE TABLE notes (note text, EXCLUDE (note WITH =))").await.expect("created");
-        let insert = "INSERT INTO notes VALUES (repeat('x', 3000))";
+        let insert = |end: &str| format!("INSERT INTO notes VALUES (repeat('x', 3000) || '{end}')");
+        let upsert = |end: &str| format!("{} ON CONFLICT DO NOTHING RETURNING 'inserted'", insert(end));
+        run(&mut other, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM p").await.expect("begun");
 
-        for (level, expected) in [("READ COMMITTED", "40001"), ("REPEATABLE READ", "40001")] {
-            run(&mut other, "DELETE FROM notes; SELECT pg_advisory_lock(1)").await.expect("locked");
-            run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT FROM p")).await.expect("begun");
+        let slow = format!("BEGIN; DO $$BEGIN {}; PERFORM pg_sleep(1); END$$; COMMIT", insert("a"));
+        let mut writing = pin!(outcome(&mut one, &slow));
+        timeout(PATIENCE, &mut writing).await.expect_err("it has not ended");
+        assert_eq!(outcome(&mut other, &upsert("b")).await, "inserted");
 
-            let upsert =
-                format!("DO $$BEGIN {insert} ON CONFLICT DO NOTHING; PERFORM pg_advisory_xact_lock(1); END$$; COMMIT");
-            let mut waiting = pin!(outcome(&mut one, &upsert));
-            timeout(PATIENCE, &mut waiting).await.expect_err("the advisory lock is taken");
-            run(&mut other, insert).await.expect("inserted");
-            run(&mut other, "SELECT pg_advisory_unlock(1)").await.expect("unlocked");
-
-            assert_eq!(waiting.await, expected, "{level}");
-            assert_eq!(outcome(&mut other, "SELECT count(*)::text FROM notes").await, "1");
-        }
+        let same = upsert("a");
+        assert_eq!(tokio::join!(writing, outcome(&mut other, &same)), ("ok".into(), "ok".into()));
+        assert_eq!(outcome(&mut other, "COMMIT; SELECT right(note, 1) FROM notes").await, "a b");
     });
 }
 
