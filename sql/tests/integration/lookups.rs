@@ -17,7 +17,7 @@ const TABLES: &str = "
     CREATE TABLE plain_book AS TABLE book;
     CREATE TABLE plain_review AS TABLE review";
 
-const QUERIES: [&str; 13] = [
+const QUERIES: [&str; 16] = [
     "SELECT ARRAY(SELECT pages FROM @book WHERE author = a.id ORDER BY id) FROM author a",
     "SELECT (SELECT pages FROM @book WHERE author > a.score ORDER BY author, id LIMIT 1) FROM author a",
     "SELECT ARRAY(SELECT id FROM @book WHERE author <= a.id ORDER BY author DESC, id DESC LIMIT 3) FROM author a",
@@ -32,6 +32,12 @@ const QUERIES: [&str; 13] = [
         FROM @book b WHERE author = a.id) FROM author a",
     "SELECT id, x FROM author a, LATERAL (
         SELECT pages x FROM @book WHERE author = a.id UNION ALL SELECT stars FROM @review WHERE book = a.id) s ORDER BY 1, 2",
+    "SELECT a.id, stars FROM author a LEFT JOIN (@book b JOIN @review ON book = b.id) ON author = a.id
+        WHERE a.id BETWEEN 1 AND 60 ORDER BY 1, 2",
+    "SELECT (SELECT sum(stars) FROM (SELECT id FROM @book WHERE author = a.id UNION ALL SELECT pages FROM @book WHERE id = a.id) s
+        JOIN @review ON book = s.id) FROM author a",
+    "SELECT (SELECT sum(stars) FROM (SELECT pages FROM @book WHERE author = a.id GROUP BY pages) s
+        JOIN @review ON book = pages) FROM author a",
     "UPDATE author a SET score = score RETURNING (SELECT sum(pages) FROM @book WHERE author = a.id)",
 ];
 

@@ -95,6 +95,20 @@ fn to_column(expr: &mut Expr, context: &Context) -> (ColumnId, Expr) {
     (id, std::mem::replace(expr, Expr::column(id, expr.ty.clone())))
 }
 
+/// The rows of its first input that an operator needs to return so many. Fewer suffice if statistics promise many matches.
+fn left_rows_for(plan: &PhysicalPlan, wanted: usize) -> usize {
+    /// Another round of lookups takes longer than a few needless ones.
+    const MARGIN: f64 = 2.0;
+
+    let (PhysicalNode::Join { .. }, [left, right]) = (&plan.node, &plan.inputs[..]) else { return wanted };
+    match right.lookup_path().find_map(PhysicalPlan::scan_below) {
+        Some(scan) if scan.statistics.is_some() => {
+            wanted.min((wanted as f64 * MARGIN * left.rows.max(1.0) / plan.rows.max(1.0)).ceil() as usize)
+        }
+        _ => wanted,
+    }
+}
+
 /// What reading an operator's rows early would do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effects {
@@ -106,6 +120,7 @@ pub(super) enum Effects {
 
 /// Sets [`PhysicalPlan::lookahead_rows`]. `wanted` is the number of rows after which the reader is likely to stop.
 pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Subplans) -> Effects {
+    let wanted_left = wanted.map(|rows| left_rows_for(plan, rows));
     let wanted_of_input = |position: usize, node: &PhysicalNode| match node {
         PhysicalNode::Limit { counts, .. } if counts[0].as_const().is_none_or(|count| !count.is_null()) => {
             let rows = |count: &Expr| Some(count.as_const()?.as_i64().unwrap_or(0).clamp(0, u16::MAX.into()) as usize);
@@ -113,6 +128,7 @@ pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Su
         }
         PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_) => None,
         PhysicalNode::Join { kind: JoinKind::Semi | JoinKind::Anti, .. } if position == 1 => Some(1),
+        _ if position == 0 => wanted_left,
         _ => wanted,
     };
     let inputs = plan.inputs.iter_mut().enumerate();
@@ -135,7 +151,7 @@ pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Su
     };
     let tolerated = if wanted.is_some() { Effects::None } else { Effects::BeyondLimit };
     plan.lookahead_rows = match gains && inputs[0] <= tolerated && Shortcut::LookupBatches.is_taken() {
-        true => wanted.unwrap_or(FIRST_BATCH_ROWS).clamp(1, Shortcut::LookupBatches.batch_rows(FIRST_BATCH_ROWS)),
+        true => wanted_left.unwrap_or(FIRST_BATCH_ROWS).clamp(1, Shortcut::LookupBatches.batch_rows(FIRST_BATCH_ROWS)),
         false => 0,
     };
 

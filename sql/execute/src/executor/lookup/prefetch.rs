@@ -11,11 +11,11 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Op, Step, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, JoinKind, Op, SetKind, Step, Traits};
 use sql_context::interrupt::guarded;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::stack::level_async;
-use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Scan};
+use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Scan, SetOperation};
 use sql_types::Datum;
 use txn::LockStrength;
 
@@ -116,18 +116,46 @@ impl<'a, 'p> Prefetch<'a, 'p> {
                 PhysicalNode::Limit { .. } | PhysicalNode::Unique { .. } | PhysicalNode::Window(_) => {
                     level_async(self.operator(&rel.inputs[0], outer, needs_rows)).await
                 }
-                PhysicalNode::Aggregate(_) | PhysicalNode::GroupAggregate(_) | PhysicalNode::SetOperation(_) => {
-                    for input in &rel.inputs {
-                        level_async(self.operator(input, outer, false)).await?;
-                    }
-                    Ok(outer.iter().filter(|_| needs_rows).map(|row| row.with_nulls(&rel.columns)).collect())
+                PhysicalNode::Aggregate(aggregate) | PhysicalNode::GroupAggregate(aggregate) => {
+                    let needs_keys = needs_rows && !aggregate.keys.is_empty();
+                    let rows = level_async(self.operator(&rel.inputs[0], outer, needs_keys)).await?;
+
+                    // Each input row stands for its group, whose aggregates are not predicted.
+                    let calls = Vec::from_iter(aggregate.calls.iter().map(|(id, _)| *id));
+                    let groups = if needs_keys { &rows } else { outer };
+                    Ok(groups.iter().filter(|_| needs_rows).map(|row| row.with_nulls(&calls)).collect())
                 }
+                PhysicalNode::SetOperation(set) => self.set_operation(rel, set, outer, needs_rows).await,
                 _ => Ok(Vec::new()),
             }
         })
     }
 
-    /// The same for a filter, projection or join, given the rows of its first input.
+    async fn set_operation(
+        &mut self,
+        rel: &'p PhysicalPlan,
+        set: &SetOperation,
+        outer: &Rows,
+        needs_rows: bool,
+    ) -> Result<Rows> {
+        let mut found = Predicted::default();
+        for (position, (input, sources)) in rel.inputs.iter().zip(&set.sources).enumerate() {
+            let adds_rows =
+                needs_rows && found.bytes < PREDICTED_BYTES_MAX && (position == 0 || set.kind == SetKind::Union);
+            let rows = level_async(self.operator(input, outer, adds_rows)).await?;
+
+            for row in rows.iter().filter(|_| adds_rows) {
+                row.load(&mut self.run.row);
+                for (id, source) in set.columns.iter().zip(sources) {
+                    self.run.row[*id] = self.run.row[*source].clone();
+                }
+                found.push(row, &set.columns, &self.run.row);
+            }
+        }
+        Ok(found.rows)
+    }
+
+    /// Prefetches for a filter, projection or join, given the rows of its first input.
     pub async fn consume(&mut self, rel: &'p PhysicalPlan, mut rows: Rows, needs_rows: bool) -> Result<Rows> {
         match &rel.node {
             PhysicalNode::Filter { conditions } => {
