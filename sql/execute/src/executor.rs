@@ -110,6 +110,8 @@ pub struct Execution<'p> {
     budget: usize,
     /// How many more rows of the result may be needed.
     rows_left: usize,
+    /// The size of the result rows that are not delivered yet.
+    result_bytes: usize,
     /// How many rows its caller takes.
     demand: Demand,
     /// Whether the settings allow batches.
@@ -167,6 +169,7 @@ impl<'p> Execution<'p> {
             looked_at: 0,
             budget: usize::MAX,
             rows_left: usize::MAX,
+            result_bytes: 0,
             demand: Demand::All,
             vectorizes: false,
             modes: modes::ResolvedModes::default(),
@@ -225,6 +228,14 @@ impl<'p> Execution<'p> {
 
     /// Prepares for large inputs: a thread of its own, a memory account and the column cache.
     async fn scale_up(&mut self) {
+        if let Some(routines) = self.running.routines.as_ref().filter(|_| self.handoff.is_some())
+            && handoff::stays_for_calls(self.plan, routines.session_calls(), self.steps, self.result_bytes)
+            && Shortcut::ThreadHandoff.select(true, true, false)
+        {
+            self.budget = self.steps + handoff::BUDGET_STEPS;
+            return;
+        }
+
         Shortcut::ThreadHandoff.reached_if(self.handoff.is_some());
         self.leave_session_thread().await;
         self.budget = usize::MAX;

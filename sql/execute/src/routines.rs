@@ -11,7 +11,7 @@
 use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -94,6 +94,7 @@ pub struct Routines {
     /// For a query that locks rows on demand: how many more rows the current fetch asks for.
     pub(crate) rows_requested: Mutex<Option<usize>>,
     has_written: AtomicBool,
+    session_calls: AtomicUsize,
 }
 
 impl Routines {
@@ -140,10 +141,16 @@ impl Routines {
             }
         }
 
+        self.session_calls.fetch_add(1, Ordering::Relaxed);
         let (reply, values) = oneshot::channel();
         self.waiting.lock().push_back((invocation, run_as, reply));
         self.arrived.notify_one();
         values.await.unwrap_or_else(|_| Err(SqlError::cancelled()))
+    }
+
+    /// The number of invocations that have needed the session.
+    pub(crate) fn session_calls(&self) -> usize {
+        self.session_calls.load(Ordering::Relaxed)
     }
 
     /// Whether one of them may have changed rows.

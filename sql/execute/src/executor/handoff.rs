@@ -14,11 +14,51 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
 use futures::future::BoxFuture;
+use sql_bind::tree::{AggregateCall, Traits};
 use sql_context::interrupt::Work;
 use sql_context::memory::Account;
+use sql_plan::physical::{PhysicalNode, QueryPlan};
 
 /// The steps of work after which a query leaves its session's thread: a millisecond or two.
 pub(super) const BUDGET_STEPS: usize = 10_000;
+
+/// The same for a query in a routine that has costly expressions.
+pub(super) const COSTLY_BUDGET_STEPS: usize = 500;
+
+/// Two changes of thread for a routine call cost about as much as so many steps.
+const STEPS_PER_CALL: usize = 256;
+
+/// The size of the result that may accumulate on the session's thread.
+const RESULT_BYTES_MAX: usize = 1 << 20;
+
+/// Whether a query should stay beyond its budget: the session's routines take most of its time, and it holds little memory.
+/// Routines yield to the thread's other tasks by themselves.
+pub(super) fn stays_for_calls(plan: &QueryPlan, session_calls: usize, steps: usize, result_bytes: usize) -> bool {
+    let is_small = |call: &AggregateCall| {
+        matches!(call.function.name, "count" | "sum" | "avg" | "min" | "max" | "bool_and" | "bool_or")
+            && call.user.is_none()
+            && call.order.is_empty()
+            && !call.is_distinct
+    };
+
+    let mut streams = plan.traits.has(Traits::EFFECTS) && !plan.traits.has(Traits::SUBQUERY | Traits::COSTLY);
+    plan.root.walk(&mut |operator| {
+        streams &= match &operator.node {
+            _ if operator.modes.form.is_operator() => false,
+            PhysicalNode::Aggregate(groups) => {
+                groups.keys.is_empty() && groups.calls.iter().all(|(_, call)| is_small(call))
+            }
+            node => matches!(
+                node,
+                PhysicalNode::Scan(_)
+                    | PhysicalNode::Functions { .. }
+                    | PhysicalNode::Filter { .. }
+                    | PhysicalNode::Map { .. }
+            ),
+        };
+    });
+    streams && steps / STEPS_PER_CALL <= session_calls && result_bytes <= RESULT_BYTES_MAX
+}
 
 /// Shared by a query and the code that polls it.
 #[derive(Default)]

@@ -5,12 +5,13 @@
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
-use sql_bind::tree::{EvalContext, Expr, Traits};
+use sql_bind::tree::{EvalContext, Expr, Op, Subquery, SubqueryKind, Traits};
 use sql_context::Row;
+use sql_error::stack::level;
 use sql_plan::QueryPlan;
-use sql_plan::physical::{Equal, PhysicalNode, Scan};
+use sql_plan::physical::{Equal, PhysicalNode, PhysicalPlan, Scan};
 use sql_types::Datum;
-use txn::{KeyValue, LockStrength};
+use txn::{GetOptions, KeyValue, LockStrength, OwnWrites};
 
 use super::Result;
 use super::expression::{all_hold, values_of};
@@ -19,21 +20,77 @@ use crate::Running;
 use crate::codec::is_possible;
 use crate::mutation::{self, Mutant};
 
-/// The scan of a plan that finds one row by its primary key, whatever conditions it tests on that.
+/// A plan that finds one row by its primary key, whatever it tests and computes on that row.
 #[derive(Clone, Copy)]
 pub(crate) struct PointRead<'p> {
     plan: &'p QueryPlan,
+    /// Set if the plan's only output is a subquery that does the read, as in `RETURN (SELECT …)`.
+    subquery: Option<&'p Subquery>,
+    root: &'p PhysicalPlan,
     scan: &'p Scan,
 }
 
 impl<'p> PointRead<'p> {
     /// If that is all the plan does, and none of its expressions waits or takes long.
     pub fn of(plan: &'p QueryPlan) -> Option<Self> {
-        let PhysicalNode::Scan(scan) = &plan.root.unfiltered().1.node else { return None };
+        let subquery = match (&plan.root.node, &plan.outputs[..]) {
+            (PhysicalNode::Unit, [Expr { op: Op::Subquery(subquery), .. }])
+                if matches!(subquery.kind, SubqueryKind::Scalar | SubqueryKind::Exists) =>
+            {
+                Some(&**subquery)
+            }
+            _ => None,
+        };
+        let (root, traits) =
+            subquery.map_or((&plan.root, plan.traits), |subquery| (plan.subplan(subquery), subquery.traits));
+
+        let mut source = root;
+        while let PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } = source.node {
+            source = &source.inputs[0];
+        }
+        let PhysicalNode::Scan(scan) = &source.node else { return None };
+
         let is_by_key =
             !scan.table.kind().has_query() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
-        (is_by_key && !plan.traits.has(Traits::WAITS | Traits::COSTLY) && Shortcut::PointRead.is_taken())
-            .then_some(PointRead { plan, scan })
+        (is_by_key && !traits.has(Traits::WAITS | Traits::COSTLY) && Shortcut::PointRead.is_taken())
+            .then_some(PointRead { plan, subquery, root, scan })
+    }
+
+    /// Whether the row may be in several regions.
+    pub fn searches_regions(self) -> bool {
+        matches!(self.scan.access.paths[0].equal[0], Equal::Region(_))
+    }
+
+    /// The result of the plan. REQUIRES: if it [searches regions](Self::searches_regions), it `is_before_writes`.
+    pub async fn query(self, is_before_writes: bool, running: &Running) -> Result<Option<Row>> {
+        let stored = match is_before_writes {
+            true => self.get(LockStrength::None, running).await?.map(|found| found.value),
+            false => Box::pin(self.get_before_statement(running)).await?,
+        };
+
+        let mut row = Row::new();
+        row.resize_with(self.plan.columns.len(), Datum::default);
+        let is_found = stored.map_or(Ok(false), |stored| self.compute(self.root, &stored, &mut row, running))?;
+
+        Ok(match self.subquery {
+            Some(subquery) if subquery.kind == SubqueryKind::Exists => Some(vec![Datum::Bool(is_found)]),
+            Some(subquery) if is_found => Some(vec![row.swap_remove(subquery.columns[0])]),
+            Some(_) => Some(vec![Datum::Null]),
+            None if is_found => {
+                Some(values_of(&self.plan.outputs, &EvalContext { row: &row, ..running.eval_context() })?)
+            }
+            None => None,
+        })
+    }
+
+    /// The stored row without the writes of the statement whose snapshot is used.
+    async fn get_before_statement(self, running: &Running) -> Result<Option<Bytes>> {
+        let Some(key) = self.key(&[], running)? else { return Ok(None) };
+        let options =
+            GetOptions { own_writes: OwnWrites::BeforeStatement, skips_absent: true, ..GetOptions::default() };
+        let found = running.transaction.get_within(&[key], options, usize::MAX).await?.pop().flatten();
+        crate::counting::count_scan(running, self.scan, 1, found.is_some().into());
+        Ok(found)
     }
 
     /// The stored row, locked so. REQUIRES: its statement has written nothing yet.
@@ -82,14 +139,21 @@ impl<'p> PointRead<'p> {
         Ok((can_exist && is_possible(&key)).then(|| table.keys(&table.primary).stored(key).into()))
     }
 
-    /// What the plan makes of the stored row; `None` if that does not meet its conditions.
-    pub fn output(self, stored: &[u8], running: &Running) -> Result<Option<Row>> {
-        let (conditions, scanned) = self.plan.root.unfiltered();
-        let (mut row, first) = (Row::new(), self.scan.first);
-        row.resize_with(self.plan.columns.len(), Datum::default);
-        let is_wanted = |position| scanned.columns.contains(&(first + position));
-        self.scan.table.codec.decode_some(stored, is_wanted, &mut row[first..])?;
-        let context = EvalContext { row: &row, ..running.eval_context() };
-        all_hold(conditions, &context)?.then(|| values_of(&self.plan.outputs, &context)).transpose()
+    /// Fills in the columns of an operator. Returns whether the stored row meets its conditions.
+    fn compute(self, operator: &PhysicalPlan, stored: &[u8], row: &mut Row, running: &Running) -> Result<bool> {
+        let Some(input) = operator.inputs.first() else {
+            let first = self.scan.first;
+            let is_wanted = |position| operator.columns.contains(&(first + position));
+            self.scan.table.codec.decode_some(stored, is_wanted, &mut row[first..])?;
+            return Ok(true);
+        };
+        if !level(|| self.compute(input, stored, row, running))? {
+            return Ok(false);
+        }
+
+        for (id, value) in operator.unmapped().0 {
+            row[*id] = value.eval(&EvalContext { row, ..running.eval_context() })?;
+        }
+        all_hold(operator.unfiltered().0, &EvalContext { row, ..running.eval_context() })
     }
 }

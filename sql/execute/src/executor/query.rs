@@ -17,11 +17,10 @@ use sql_error::stack::DeepStream;
 use sql_plan::QueryPlan;
 use sql_types::{PgType, row_bytes};
 use tokio::sync::Semaphore;
-use txn::LockStrength;
 
 use super::cursor::Cursor;
 use super::demand::Demand;
-use super::handoff::Handoff;
+use super::handoff::{COSTLY_BUDGET_STEPS, Handoff};
 use super::start::{Start, is_before_writes, is_paced};
 use super::{Execution, Result, aside, is_row_error};
 use crate::columns::{BatchBuilder, ColumnRows};
@@ -45,10 +44,12 @@ pub fn execute_for(
 }
 
 async fn start(plan: &Arc<QueryPlan>, running: &Running, demand: Demand, is_written: bool) -> Result<RowStream> {
-    match Start::of(plan, running, demand) {
+    match Start::of(plan, running, demand, is_written) {
         Start::Point(point) if running.profile.is_none() => {
-            let Some(stored) = point.get(LockStrength::None, running).await? else { return Ok(RowStream::empty()) };
-            let rows = point.output(&stored.value, running)?.map_or_else(Vec::new, |row| vec![row]);
+            let Some(row) = point.query(is_before_writes(running), running).await? else {
+                return Ok(RowStream::empty());
+            };
+            let rows = vec![row];
             Ok(RowStream::ready(Batch::counted(rows, &running.memory)?))
         }
         Start::Point(_) | Start::OneRow => Box::pin(one_row(plan, running, demand)).await,
@@ -229,6 +230,9 @@ fn movable<'p>(plan: &'p QueryPlan, running: &'p Running, demand: Demand, handof
     let mut run = Execution::planned(running, plan, demand);
     run.is_before_writes = is_before_writes(running);
     run.handoff = Some(handoff);
+    if !running.is_outermost && plan.traits.has(Traits::COSTLY) {
+        run.budget = run.budget.min(COSTLY_BUDGET_STEPS);
+    }
     run
 }
 
@@ -260,6 +264,7 @@ impl<'p> Execution<'p> {
             let size = row_bytes(&row);
             self.spend(size)?;
             bytes += size;
+            self.result_bytes = bytes;
             match self.account.as_deref() {
                 account @ Some(_) => aside(account, || rows.push(row.clone())),
                 None => rows.push(row),

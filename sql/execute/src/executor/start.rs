@@ -23,12 +23,14 @@ pub(super) enum Start<'p> {
 }
 
 impl<'p> Start<'p> {
-    pub fn of(plan: &'p QueryPlan, running: &Running, demand: Demand) -> Self {
+    pub fn of(plan: &'p QueryPlan, running: &Running, demand: Demand, is_written: bool) -> Self {
         let is_forced = running.view.settings.frequent.vectorize == Vectorize::Always;
-        if let Some(point) = (is_before_writes(running) && !is_forced).then_some(plan).and_then(PointRead::of) {
+        if let Some(point) = (!is_forced).then_some(plan).and_then(PointRead::of)
+            && (is_before_writes(running) || !point.searches_regions())
+        {
             return Start::Point(point);
         }
-        // Within a routine, one row is computed where its simple expressions are, whatever it costs.
+        // Within a routine, a query starts where its simple expressions are computed, whatever it costs.
         let is_costly = plan.traits.has(Traits::COSTLY);
         if (is_costly && running.is_outermost) || is_paced(plan, demand) {
             return Start::QueryThread;
@@ -39,11 +41,12 @@ impl<'p> Start<'p> {
             PhysicalNode::Values { rows, .. } => rows.len() == 1,
             node => matches!(node, PhysicalNode::Unit),
         };
-        // Calls of stable routines are cheaper on the session's thread, which executes them.
-        let is_ordered = plan.traits.has_side_effects() || plan.traits.has(Traits::SEES_WRITES);
+        // Calls of routines are cheaper on the session's thread. But only a query thread can deliver rows one at a time.
+        let is_taken_whole = running.routines.is_some() && !is_written && running.steps.is_empty();
+        let is_ordered = !is_taken_whole && (plan.traits.has_side_effects() || plan.traits.has(Traits::SEES_WRITES));
         if is_one_row && !plan.traits.has(Traits::SUBQUERY) {
             Start::OneRow
-        } else if is_forced || is_costly || is_ordered || running.interleaves_steps() {
+        } else if is_forced || is_ordered || running.interleaves_steps() {
             Start::QueryThread
         } else {
             Start::SessionThread

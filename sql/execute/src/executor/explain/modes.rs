@@ -58,7 +58,7 @@ impl Printer<'_, '_> {
         if is_vectorized {
             node.detail("Engine", "DataFusion".to_owned());
             node.details.extend(statistics.overflowed_after.map(|rows| number("Rows Before Overflow", rows)));
-        } else if matches!(Start::of(run.plan, run.running, Demand::All), Start::Point(_)) {
+        } else if matches!(Start::of(run.plan, run.running, Demand::All, false), Start::Point(_)) {
             node.is_point_read = true;
         }
     }
