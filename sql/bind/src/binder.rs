@@ -158,6 +158,10 @@ pub struct Binder<'a> {
     orders_like_queries: bool,
     /// Whether calls of simple SQL functions are replaced by their bodies.
     inlines: bool,
+    /// Whether calls of scalar functions that read tables may become subqueries.
+    pub may_inline_subqueries: bool,
+    /// Whether one has.
+    pub has_inlined_subqueries: bool,
     /// The number of parameter defaults around the current expression.
     default_depth: usize,
     /// Set while an operator is applied that is known to be a built-in one.
@@ -217,6 +221,8 @@ impl<'a> Binder<'a> {
             applies_collations: true,
             orders_like_queries: true,
             inlines: true,
+            may_inline_subqueries: false,
+            has_inlined_subqueries: false,
             default_depth: 0,
             hides_user_operators: false,
             has_complex_constants: false.into(),

@@ -2,7 +2,7 @@
 //!
 //! A body that fails to bind is not inlined; the call reports the error if it is reached.
 //!
-//! Inlining a scalar function has no switch, because programs can observe it, as in PostgreSQL: an unused argument is not
+//! Inlining an expression has no switch, because programs can observe it, as in PostgreSQL: an unused argument is not
 //! evaluated, and an index accepts a function whose body is immutable.
 
 use shortcuts::Shortcut;
@@ -16,8 +16,8 @@ use super::query::only_expression;
 use super::scope::Scope;
 use super::standard_body::{expand_body, input_variables};
 use super::variable::{Known, Variables};
-use super::{Binder, Clause};
-use crate::tree::{ColumnId, Expr, Node, Op, Rel, RoutineCall, Traits};
+use super::{Binder, Clause, Output, Query};
+use crate::tree::{ColumnId, Expr, Node, Op, Rel, RoutineCall, SubqueryKind, Traits};
 
 /// Limit on functions that are inlined into each other.
 const DEPTH_MAX: usize = 4;
@@ -128,47 +128,95 @@ impl Binder<'_> {
         Expr::new(Op::Case, vec![Expr::boolean(true), body, Expr::connect(Op::Or, tests), null.clone(), null], ty)
     }
 
+    /// A subquery for the call of a scalar function that reads tables. Both use the snapshot of the calling statement.
+    pub(super) fn inlined_subquery(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
+        // GROUP BY cannot recognize its expressions within a subquery.
+        let may_be_grouped = |id: ColumnId| {
+            let scope = self.scopes.get(self.columns[id].depth);
+            scope.is_none_or(|scope| scope.has_group_by && !matches!(scope.clause, Clause::Row("WHERE" | "JOIN/ON")))
+        };
+        let is_allowed = self.may_inline_subqueries
+            && !matches!(self.scopes[self.depth()].clause, Clause::Plain(_) | Clause::Row("FROM"))
+            && !(call.routine.returns_set || call.result.base.is_row() || call.result.domain.is_some())
+            && args.iter().all(|arg| is_infallible(arg) && !arg.uses(may_be_grouped));
+        if !is_allowed {
+            return None;
+        }
+
+        let value = self.with_body_query(call, args, |inner, source, Query { rel, outputs }| {
+            let [Output { name, expr }] = <[Output; 1]>::try_from(outputs).ok()?;
+            let expr = inner.assign_to(expr, &call.result, String::new).ok()?;
+            let first = [1, 0].map(|count| Expr::constant(Datum::Int8(count), PgType::Int8));
+            let rel = match &rel.node {
+                Node::Aggregate(groups) if groups.keys.is_empty() && groups.sets.is_none() => rel,
+                _ => rel.then(Node::Limit(first.into(), Vec::new())),
+            };
+
+            let query = Query { rel, outputs: vec![Output { name, expr }] };
+            let value = inner.enclose(SubqueryKind::Scalar, source, query, Vec::new(), call.result.clone());
+            (!inner.tables.is_empty() && !value.is_volatile() && Shortcut::SubqueryInlining.is_taken()).then_some(value)
+        })?;
+
+        self.has_inlined_subqueries = true;
+        let value = if call.routine.is_strict { null_on_null_input(value, args) } else { value };
+        // An aggregate's query level, and the check for ungrouped columns, depend on all arguments.
+        let used = value.columns();
+        let unused = Vec::from_iter(args.iter().filter(|arg| arg.uses(|id| !used.contains(&id))).cloned());
+        Some(self.with_unused_arguments(value, &unused))
+    }
+
     /// The query of a set-returning function in FROM, with its outputs in `columns`.
     pub(super) fn inlined_query(&mut self, call: &Expr, columns: &[ColumnId]) -> Option<Rel> {
         let (Op::Routine(callee), args) = (&call.op, &call.args[..]) else { return None };
-        let routine = &callee.routine;
-        let is_like_view =
-            routine.returns_set && !routine.is_strict && routine.volatility != RoutineVolatility::Volatile;
-        // An aggregate of an outer column would belong to the outer query. A policy's function may read its own table.
-        if !is_like_view || call.uses(|_| true) || call.ty.domain.is_some() || self.is_within_view() {
+        let is_like_view = callee.routine.returns_set && !callee.routine.is_strict && call.ty.domain.is_none();
+        if !is_like_view || args.iter().any(|arg| arg.uses(|_| true) && !is_infallible(arg)) {
             return None;
         }
-        let Inlinable { statement, variables, depth, levels } = self.inlinable(callee, args)?;
-        let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
+
+        self.with_body_query(callee, args, |inner, _, Query { rel, outputs }| {
+            let fits = |(id, value): &(ColumnId, Expr)| {
+                let (declared, actual) = (&inner.columns[*id].ty, &value.ty);
+                (declared.base, declared.domain) == (actual.base, actual.domain)
+                    && (declared.typmod < 0 || declared.typmod == actual.typmod)
+            };
+            let has_all = outputs.len() == columns.len();
+            let outputs = Vec::from_iter(columns.iter().copied().zip(outputs.into_iter().map(|output| output.expr)));
+            (has_all && outputs.iter().all(fits) && Shortcut::FunctionInlining.is_taken()).then(|| rel.map(outputs))
+        })
+    }
+
+    /// Binds a body that is one read-only query. If `adapt` accepts it, it becomes part of the statement.
+    fn with_body_query<T>(
+        &mut self,
+        call: &RoutineCall,
+        args: &[Expr],
+        adapt: impl FnOnce(&mut Binder<'_>, &ast::Query, Query) -> Option<T>,
+    ) -> Option<T> {
+        // A policy's function may read its own table.
+        if call.routine.volatility == RoutineVolatility::Volatile || self.is_within_view() {
+            return None;
+        }
+        let Inlinable { statement, variables, depth, levels } = self.inlinable(call, args)?;
+        let Some(ast::Statement::Query(source)) = statement.ast() else { return None };
 
         let mut inner = Binder::of_statement(self.context, &statement, &[]).pinned_to(variables.definition.as_ref());
         inner.variables = Known::Arguments(&variables, args, depth);
         inner.columns = std::mem::take(&mut self.columns);
+        // These scopes allow no aggregates, so one that would belong to the caller's query fails to bind.
         inner.scopes = self.scopes.iter().map(|_| Scope::default()).collect();
         inner.subplans = self.subplans;
         inner.values = self.values;
         inner.hierarchies = std::mem::take(&mut self.hierarchies);
-        let bound = with_room(levels, || inner.resolved_query(query));
-        self.columns = std::mem::take(&mut inner.columns);
-        self.hierarchies = std::mem::take(&mut inner.hierarchies);
 
-        // Subqueries are compared by their text, which would not tell two calls with different arguments apart.
-        let is_ambiguous = inner.subplans != self.subplans && !args.is_empty();
-        let query = bound.ok().filter(|_| !(is_ambiguous || inner.has_effects() || inner.changes_settings))?;
-        // Equal arguments would have merged grouping keys that the body tells apart.
-        if !args.is_empty() && has_grouping_sets(&query.rel) {
-            return None;
-        }
-        let fits = |(id, value): &(ColumnId, Expr)| {
-            let (declared, actual) = (&self.columns[*id].ty, &value.ty);
-            (declared.base, declared.domain) == (actual.base, actual.domain)
-                && (declared.typmod < 0 || declared.typmod == actual.typmod)
-        };
-        let has_all = query.outputs.len() == columns.len();
-        let outputs = Vec::from_iter(columns.iter().copied().zip(query.outputs.into_iter().map(|output| output.expr)));
-        if !has_all || !outputs.iter().all(fits) || !Shortcut::FunctionInlining.is_taken() {
-            return None;
-        }
+        let adapted = with_room(levels, || {
+            // Equal arguments would have merged grouping keys that the body tells apart.
+            let query =
+                inner.resolved_query(source).ok().filter(|query| args.is_empty() || !has_grouping_sets(query))?;
+            adapt(&mut inner, source, query).filter(|_| !(inner.has_effects() || inner.changes_settings))
+        });
+        self.columns = inner.columns;
+        self.hierarchies = inner.hierarchies;
+        let adapted = adapted?;
 
         self.subplans = inner.subplans;
         self.dependence.append(inner.dependence);
@@ -176,13 +224,28 @@ impl Binder<'_> {
         self.tables.append(&mut inner.tables);
         self.past_reads.append(&mut inner.past_reads);
         self.view_levels = self.view_levels.max(levels + inner.view_levels);
-        Some(query.rel.map(outputs))
+        Some(adapted)
     }
 }
 
-fn has_grouping_sets(rel: &Rel) -> bool {
+/// Whether an argument cannot fail, so that it does not matter when and how often a body evaluates it.
+fn is_infallible(arg: &Expr) -> bool {
+    use PgType::{Int2, Int4, Int8, Text, Varchar};
+    match (&arg.op, &arg.args[..]) {
+        (Op::Field(_), [row]) => row.is_leaf(),
+        (Op::Cast(_), [value]) => {
+            value.is_leaf() && matches!((value.ty.base, arg.ty.base), (Int2 | Int4, Int4 | Int8) | (Varchar, Text))
+        }
+        _ => arg.is_leaf(),
+    }
+}
+
+fn has_grouping_sets(query: &Query) -> bool {
+    let rel = query.rel.clone().filter(query.outputs.iter().map(|output| output.expr.clone()).collect());
     let mut found = false;
-    rel.walk(&mut |part| found |= matches!(&part.node, Node::Aggregate(aggregate) if aggregate.sets.is_some()));
+    rel.walk_with_subplans(&mut |part| {
+        found |= matches!(&part.node, Node::Aggregate(aggregate) if aggregate.sets.is_some())
+    });
     found
 }
 

@@ -373,7 +373,9 @@ impl Binder<'_> {
 
         // In FROM, the call gives its column the name of its OUT parameter.
         let names_column = call.column_name().is_some() && self.scope().clause.name() == "FROM";
-        if !names_column && let Some(mut body) = self.inlined(&call, &values) {
+        if !names_column
+            && let Some(mut body) = self.inlined(&call, &values).or_else(|| self.inlined_subquery(&call, &values))
+        {
             let result = call.result.clone().collated_like(values.iter().map(|value| &value.ty));
             (body.ty.collation, body.ty.has_explicit_collation) = (result.collation, result.has_explicit_collation);
             return Ok(body);

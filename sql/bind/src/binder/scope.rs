@@ -43,6 +43,7 @@ impl From<Type> for ColumnInfo {
 pub(super) struct Scope {
     pub items: Vec<Item>,
     pub clause: Clause,
+    pub has_group_by: bool,
     /// Calls that operators compute. Expressions refer to their columns.
     pub aggregates: Vec<(ColumnId, AggregateCall)>,
     pub groupings: Vec<(ColumnId, Vec<Expr>)>,

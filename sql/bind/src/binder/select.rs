@@ -30,6 +30,8 @@ impl Binder<'_> {
         let from = self.sources(&select.from)?;
         self.name_windows(&select.named_window)?;
         self.scope().clause = Clause::Output;
+        self.scope().has_group_by =
+            !matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty());
         // Inlining could make two grouping keys equal, although a set has only one of them.
         let inlines = self.inlines;
         let inlines_in_groups = inlines && !has_grouping_sets(&select.group_by);

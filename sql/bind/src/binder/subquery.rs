@@ -12,6 +12,7 @@ use super::expression::{fields_of, row};
 use super::literal::null;
 use super::operator::{is_constructor, operand, symbol_of};
 use super::user_operator::qualifier_of;
+use super::variable::Known;
 use super::{Binder, Clause, Output, Query, Result, fail};
 use crate::tree::{Expr, Op, Subquery, SubqueryKind};
 
@@ -136,11 +137,22 @@ impl Binder<'_> {
         }
     }
 
-    fn enclose(&mut self, kind: SubqueryKind, source: &ast::Query, query: Query, args: Vec<Expr>, ty: Type) -> Expr {
+    pub(super) fn enclose(
+        &mut self,
+        kind: SubqueryKind,
+        source: &ast::Query,
+        query: Query,
+        args: Vec<Expr>,
+        ty: Type,
+    ) -> Expr {
         let (rel, columns) = self.materialize(query);
         let mut hasher = DefaultHasher::new();
         source.hash(&mut hasher);
         self.pinned.as_ref().map(|pinned| pinned.identity()).hash(&mut hasher);
+        if let Known::Arguments(variables, args, _) = self.variables {
+            // The same text has another meaning in each call of an inlined function.
+            format!("{:?}", (&variables.names, args, &ty)).hash(&mut hasher);
+        }
         let (id, fingerprint, outer, traits) = (self.next_subplan(), hasher.finish(), rel.outer(), rel.traits());
         let subquery =
             Subquery { id, enclosing_cte: self.newest_cte(), fingerprint, kind, rel, columns, outer, traits };

@@ -141,7 +141,7 @@ fn plan_write(
         },
         context,
         session.settings.version(),
-        session.memory.nothing(),
+        &session.memory,
         None,
         Some(source),
     )

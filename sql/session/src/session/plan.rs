@@ -19,7 +19,7 @@ use sql_bind::{
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
 use sql_context::interrupt::guarded;
-use sql_context::memory::Hold;
+use sql_context::memory::{ClientMemory, Hold};
 use sql_error::SqlError;
 use sql_error::stack::{contained, with_room};
 use sql_execute::StepRows;
@@ -110,6 +110,7 @@ pub(crate) struct Planned {
     /// Those whose rows it may lock or change, each with the mode for that.
     pub row_modes: Vec<TableUse>,
     has_locking_clause: bool,
+    has_inlined_subqueries: bool,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
     pub catalog_version: u64,
     /// The node's statistics it was planned by.
@@ -141,18 +142,27 @@ impl Planned {
         request: &PlanRequest,
         context: FunctionContext<'_>,
         settings_version: u64,
-        constants: Hold,
+        memory: &ClientMemory,
         cache: Option<&PlanCache>,
         source: Option<&[Output]>,
     ) -> Result<Self, SqlError> {
         let PlanRequest { statement, given, variables, purpose } = request;
         let cache = cache.filter(|_| request.is_shareable());
         let values = request.values(context.session);
-        let mut binder = Binder::of_statement(context, statement, given).with_variables(variables.as_deref());
-        binder.values = values;
-        binder.source = source_of(statement, source);
+        let bind = |may_inline_subqueries| {
+            let mut binder = Binder::of_statement(context, statement, given).with_variables(variables.as_deref());
+            binder.values = values;
+            binder.may_inline_subqueries = may_inline_subqueries;
+            binder.source = source_of(statement, source);
+            Self::bind(statement, binder, settings_version, memory.nothing(), cache)
+        };
 
-        let mut planned = Self::bind(statement, binder, settings_version, constants, cache)?;
+        let mut planned = bind(request.may_inline_subqueries(context))?;
+        if planned.has_inlined_subqueries && (planned.calls_session || planned.has_locking_clause) {
+            // A call must see the role, settings and tables that earlier calls leave, and locks no rows of its tables.
+            planned = bind(false)?;
+        }
+
         if let Purpose::Values(_, substituted) = purpose {
             planned.substituted =
                 (!substituted.is_empty() || !planned.dependence.is_empty()).then(|| substituted.clone());
@@ -230,6 +240,7 @@ impl Planned {
                 _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
+                has_inlined_subqueries: binder.has_inlined_subqueries,
                 reads_tables: !binder.scanned.is_empty()
                     || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())
                     || plan.mutation().is_some_and(|write| !write.is_plain_insert()),

@@ -70,19 +70,18 @@ impl Session {
     pub(super) async fn plan_once(&mut self, request: &PlanRequest) -> Result<Arc<Planned>, SqlError> {
         let (catalog, view) = (self.catalog(), self.view());
         let settings_version = self.settings.version();
-        let hold = self.memory.nothing();
 
         let mut planned = if Shortcut::PlanningThread.is_taken_if(is_large(&request.statement)) {
-            let (request, apart) = (request.clone(), self.apart.clone());
+            let (request, apart, memory) = (request.clone(), self.apart.clone(), self.memory.clone());
             let plan = move || {
                 let _entered = interrupt::enter(&apart.work(interrupt::current()));
                 let context = FunctionContext { catalog: &catalog, session: &view };
-                Planned::new(&request, context, settings_version, hold, None, None)
+                Planned::new(&request, context, settings_version, &memory, None, None)
             };
             self.apart.run(async move { contained(0, plan) }).await?
         } else {
             let context = FunctionContext { catalog: &catalog, session: &view };
-            Planned::new(request, context, settings_version, hold, Some(&self.shared.plans), None)?
+            Planned::new(request, context, settings_version, &self.memory, Some(&self.shared.plans), None)?
         };
 
         if self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some()) {

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_bind::{ParamValues, Variables};
 use sql_context::SessionView;
+use sql_context::settings::TrackFunctions;
+use sql_functions::FunctionContext;
 use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
@@ -69,6 +71,15 @@ impl PlanRequest {
             }
             Purpose::Prepared | Purpose::Generic => ParamValues::Any,
         }
+    }
+
+    /// Whether functions that read tables may be inlined. A cursor's calls may run as the role that fetches, and those
+    /// of a historical read are checked one by one.
+    pub(super) fn may_inline_subqueries(&self, FunctionContext { catalog, session }: FunctionContext<'_>) -> bool {
+        matches!(**self.statement.kind, StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Dml(_))
+            && !matches!(self.purpose, Purpose::Generic)
+            && !(catalog.has_later_privileges || catalog.rechecks_policies)
+            && session.settings.frequent.track_functions != TrackFunctions::All
     }
 
     /// Whether its text identifies it among the statements of all sessions.

@@ -27,13 +27,13 @@ impl Session {
         let purpose = planned.substituted.clone().map_or(Purpose::Generic, |numbers| Purpose::Values(params, numbers));
         let request = self.request(statement, given, purpose);
         let settings_version = self.settings.version();
-        let hold = self.memory.nothing();
+        let memory = self.memory.clone();
         let apart = self.apart.clone();
 
         let explain = async move {
             let _entered = interrupt::enter(&apart.work(interrupt::current()));
             let context = FunctionContext { catalog: &catalog, session: &view };
-            let plan = || Planned::new(&request, context, settings_version, hold, None, None);
+            let plan = || Planned::new(&request, context, settings_version, &memory, None, None);
             let (planned, lines) = sql_plan::explain_logical(plan);
             planned.map(|_| if lines.is_empty() { vec![BYPASSED.to_owned()] } else { lines })
         };
