@@ -14,6 +14,7 @@ mod collations;
 mod column_cache;
 mod constraints;
 mod contention_queue;
+mod custom_plans;
 mod definitions;
 mod depth;
 mod distributed;

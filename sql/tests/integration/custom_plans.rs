@@ -1,0 +1,57 @@
+//! Which executions get a plan for their values, and what that plan reads.
+
+use sql::SqlSettings;
+use sql::types::Datum;
+
+use crate::support::{self, in_runtime, run, session};
+
+const SETUP: &[&str] = &[
+    "CREATE TABLE t (id int PRIMARY KEY, kind text, ref text, n int)",
+    "INSERT INTO t SELECT g, CASE WHEN g > 3 THEN 'done' ELSE 'open' END, 'r' || g, g % 2 FROM generate_series(1, 1000) g",
+    "CREATE INDEX ON t (ref)",
+    "CREATE INDEX open_rows ON t (n) WHERE kind = 'open'",
+    "ANALYZE t",
+    "CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id)",
+    "CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
+    "CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2)",
+    "CREATE FUNCTION id_of(text) RETURNS int STABLE LANGUAGE sql AS 'SELECT id FROM t WHERE ref = $1'",
+];
+
+/// A statement, the values of its first eight executions and of its ninth, a part of the ninth plan, and how many of the
+/// nine are custom plans.
+const CASES: &[(&str, &str, &str, &str, i64)] = &[
+    ("SELECT ref FROM t WHERE id = $1 AND kind = $2", "1, 'done'", "2, 'open'", "$2", 0),
+    ("SELECT id FROM t WHERE ref = $1", "'r1'", "'r2'", "$1", 0),
+    ("SELECT id_of($1)", "'r1'", "'r2'", "t_ref_idx", 0),
+    ("SELECT kind FROM t WHERE $1::text IS NULL OR ref = $1", "NULL", "'r7'", "t_ref_idx", 6),
+    ("SELECT ref FROM t WHERE kind = $1 AND n = 1", "'done'", "'open'", "open_rows", 6),
+    ("DELETE FROM t WHERE ref = coalesce($1, ref)", "NULL", "'r7'", "t_ref_idx", 6),
+    ("SELECT id FROM t WHERE id > $1 ORDER BY id LIMIT $2", "5, 10", "6, 10", "$1", 5),
+    ("SELECT id FROM p WHERE id = $1", "1", "2", "p2", 9),
+];
+
+#[test]
+fn a_generic_plan_serves_only_the_values_that_it_suits() {
+    in_runtime(async {
+        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        for statement in SETUP {
+            run(&mut session, statement).await.expect(statement);
+        }
+
+        for (statement, usual, last, expected, custom) in CASES {
+            run(&mut session, &format!("PREPARE s AS {statement}")).await.expect(statement);
+            for _ in 0..8 {
+                run(&mut session, &format!("EXPLAIN EXECUTE s({usual})")).await.expect(statement);
+            }
+
+            let plan = run(&mut session, &format!("EXPLAIN EXECUTE s({last})")).await.expect(statement);
+            let plan = Vec::from_iter(plan.iter().filter_map(|row| row[0].as_str())).join("\n");
+            assert!(plan.contains(expected) && !plan.contains("p1"), "{statement}\n{plan}");
+
+            let counts = run(&mut session, "SELECT generic_plans, custom_plans FROM pg_prepared_statements").await;
+            assert_eq!(counts.expect(statement), [[Datum::Int8(9 - custom), Datum::Int8(*custom)]], "{statement}");
+            run(&mut session, "DEALLOCATE s").await.expect(statement);
+        }
+    });
+}
