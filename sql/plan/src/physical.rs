@@ -14,6 +14,7 @@ mod order;
 mod partitions;
 mod plan;
 mod postpone;
+mod prefix;
 mod properties;
 mod prune;
 mod scan;

@@ -22,6 +22,7 @@ mod early_stops;
 mod execution_modes;
 mod flows;
 mod foreign_key_plans;
+mod index_conditions;
 mod index_only;
 mod interrupts;
 mod inverted_search;

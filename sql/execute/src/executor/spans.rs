@@ -10,6 +10,7 @@ use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
 use sql_functions::{FunctionContext, like_prefix};
 use sql_plan::physical::{Bound, Equal, Path, Scan};
+use sql_types::interval::DAY;
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
 
 use super::inverted::Intersection;
@@ -213,7 +214,15 @@ fn limit(
     let mut limit = Limit { key: Vec::new(), is_start, is_inclusive: by.holds(Ordering::Equal) };
     for (part, value) in parts.iter().zip(values) {
         check_sortable(&value)?;
-        let encoded = if value.is_null() { None } else { encode(table, part, value, settings)? };
+        let encoded = match value {
+            Datum::Null => None,
+            Datum::TimestampTz(at)
+                if table.column_by_id(part.column_id).is_some_and(|column| column.ty == PgType::Timestamp) =>
+            {
+                encode(table, part, local_bound(at, by, settings), settings)?.map(|(key, _)| (key, false))
+            }
+            value => encode(table, part, value, settings)?,
+        };
         let (key, is_exact) = encoded.unwrap_or_default();
         limit.key.extend(key);
         if !is_exact {
@@ -222,6 +231,26 @@ fn limit(
         }
     }
     Ok(limit)
+}
+
+/// An inclusive bound for the local times that compare so with an instant. Local times are out of order around a change
+/// of the zone's offset, so this takes the most generous offset of the adjacent days.
+fn local_bound(instant: i64, by: Comparison, settings: &TypeSettings) -> Datum {
+    let is_lower = by.holds(Ordering::Greater);
+    let local = |shift: i64| {
+        let shifted = Datum::TimestampTz(instant.checked_add(shift)?);
+        match cast(shifted, PgType::TimestampTz, PgType::Timestamp, -1, CastContext::Explicit, settings) {
+            Ok(Datum::Timestamp(local)) => local.checked_sub(shift),
+            _ => None,
+        }
+    };
+    if matches!(instant, i64::MIN | i64::MAX) {
+        return Datum::Timestamp(instant);
+    }
+
+    let unbounded = if is_lower { i64::MIN } else { i64::MAX };
+    let [before, at, after] = [-DAY, 0, DAY].map(|shift| local(shift).unwrap_or(unbounded));
+    Datum::Timestamp(if is_lower { before.min(at).min(after) } else { before.max(at).max(after) })
 }
 
 /// What [`put_value`] appends and answers.

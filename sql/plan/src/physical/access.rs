@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   a = $1 + 1    a IN (…)    a = ANY ($1)    a IN (SELECT …)    a IS NULL      fix a column
-//!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'                                bound the next
+//!   a < $1    (a, b) > ($1, $2)    a LIKE 'abc%'    a ~ '^abc'                  bound the next
 //!   a @> $1    a && $1    a ? $1    a ?| $1    a ?& $1    a LIKE $1    a % $1   search an inverted index
 //!   … OR …                                                                      a path for each side
 //! ```
@@ -20,14 +20,26 @@ mod search;
 use shortcuts::Shortcut;
 use sql_bind::tree::{Comparison, Expr, Op, Scan, SubqueryKind, Traits};
 use sql_catalog::{ColumnStatistics, IndexColumn};
+use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::estimate::rows_of_path;
+use super::estimate::{INDEXED_ROWS, rows_of_path};
+use super::prefix::required_prefix;
 use super::scan::{Access, Bound, Equal, Path, SearchOperator};
 
 /// A path is left for another when it reads so many times as many rows, and so many more.
-const OVERRULED_FACTOR: f64 = 10.0;
-const OVERRULED_ROWS: f64 = 100.0;
+const OVERRULED_FACTOR: f64 = 3.0;
+const OVERRULED_ROWS: f64 = 30.0;
+
+/// Indexed expressions and the terms of inverted indexes have no statistics. One of their values is taken to match at most
+/// this fraction of the rows.
+const UNKNOWN_VALUE_FRACTION: f64 = 0.005;
+
+/// The most combinations of the values of several lists.
+const COMBINATIONS_MAX: usize = 256;
+
+/// IS NOT NULL narrows an index if at least this fraction of the column is NULL.
+const SPARSE_FRACTION: f64 = 0.9;
 
 /// A secondary index that leads to so many rows, and to this fraction of its table, is slower than to read all of that.
 const WIDE_ROWS: f64 = 1_000.0;
@@ -41,19 +53,37 @@ pub(super) fn choose(scan: &Scan, conditions: &mut Vec<Expr>) -> Access {
     }
     let all: Vec<&Expr> = conditions.iter().collect();
     let (path, exact) = best_path(scan, &all);
-    for or in all.iter().filter(|condition| condition.op == Op::Or && !path.is_unique(&scan.table)) {
-        let narrower = |arm: &Expr| {
-            let parts = if arm.op == Op::And { &arm.args[..] } else { std::slice::from_ref(arm) };
-            let (of_arm, _) = best_path(scan, &parts.iter().chain(all.iter().copied()).collect::<Vec<_>>());
-            (score(scan, &of_arm) > score(scan, &path)).then_some(of_arm)
-        };
-        if let Some(paths) = or.args.iter().map(narrower).collect()
-            && Shortcut::IndexUnion.is_taken()
-        {
-            return Access { paths, ..Access::default() };
-        }
+    match union(scan, &all, all.len(), &path) {
+        Some(paths) if Shortcut::IndexUnion.is_taken() => Access { paths, ..Access::default() },
+        _ => by_path(scan, path, &exact, conditions),
     }
-    by_path(scan, path, &exact, conditions)
+}
+
+/// Paths for all arms of an OR among the first `count` conditions, if they are better than the `single` path.
+fn union(scan: &Scan, conditions: &[&Expr], count: usize, single: &Path) -> Option<Vec<Path>> {
+    // One path keeps the order of its index.
+    let rest = &single.index_in(&scan.table).columns[single.equal.len()..];
+    let is_served = |or: &Expr| !single.bounds.is_empty() && bound(scan, rest, or).is_some();
+
+    let of_arm = |or: &Expr, arm: &Expr| {
+        let others = conditions.iter().copied().filter(|other| !std::ptr::eq(*other, or));
+        let tests = Vec::from_iter(parts_of(arm).iter().chain(others));
+        let (path, _) = best_path(scan, &tests);
+        let paths = level(|| union(scan, &tests, parts_of(arm).len(), &path)).unwrap_or_else(|| vec![path]);
+        paths.iter().all(|path| is_better(scan, path, single)).then_some(paths)
+    };
+    let ors = conditions[..count]
+        .iter()
+        .filter(|test| test.op == Op::Or && !single.is_unique(&scan.table) && !is_served(test));
+    let unions =
+        ors.filter_map(|or| Some(or.args.iter().map(|arm| of_arm(or, arm)).collect::<Option<Vec<_>>>()?.concat()));
+    unions.min_by_key(|paths| {
+        paths.iter().map(|path| rows_of_path(scan, path).unwrap_or(INDEXED_ROWS)).sum::<f64>() as u64
+    })
+}
+
+fn parts_of(arm: &Expr) -> &[Expr] {
+    if arm.op == Op::And { &arm.args } else { std::slice::from_ref(arm) }
 }
 
 /// As [`choose`], for one index that may have a useful order. `None` if it may lack some of the rows.
@@ -129,6 +159,9 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
         Equal::Null | Equal::Region(_) => true,
     };
     let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
+    if path.index_in(&scan.table).predicate.is_some() {
+        return false;
+    }
 
     // Counts alone cannot tell a rare value or a short range from an average one.
     let is_guessed = |(at, part): (usize, &IndexColumn)| {
@@ -167,15 +200,28 @@ fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
         false => Some(path_along(scan, Some(index), conditions)),
     });
     secondary.fold(path_along(scan, None, conditions), |best, next| {
-        let is_narrower = score(scan, &next.0) > score(scan, &best.0) && !overrules(scan, &best.0, &next.0);
-        let is_better = is_narrower || overrules(scan, &next.0, &best.0);
-        if is_better && Shortcut::SecondaryIndexes.is_taken() { next } else { best }
+        if is_better(scan, &next.0, &best.0) && Shortcut::SecondaryIndexes.is_taken() { next } else { best }
     })
 }
 
+fn is_better(scan: &Scan, one: &Path, other: &Path) -> bool {
+    if score(scan, one) > score(scan, other) { !overrules(scan, other, one) } else { overrules(scan, one, other) }
+}
+
 fn overrules(scan: &Scan, one: &Path, other: &Path) -> bool {
-    let rows = rows_of_path(scan, one).zip(rows_of_path(scan, other));
-    !other.is_unique(&scan.table) && rows.is_some_and(|(one, other)| one * OVERRULED_FACTOR + OVERRULED_ROWS < other)
+    let Some(table) = scan.statistics.as_ref().filter(|_| !other.is_unique(&scan.table)) else { return false };
+    // Rows move into a partial index at any time, as the new jobs of a queue do, so its size alone proves nothing.
+    if one.is_whole()
+        && other.equal.iter().any(|equal| matches!(equal, Equal::Value(value) if value.as_const().is_none()))
+    {
+        return false;
+    }
+
+    let has_value =
+        one.is_search() || matches!(one.equal_within_region(&scan.table), [.., Equal::Value(_) | Equal::Any(_)]);
+    let guess = has_value.then_some(UNKNOWN_VALUE_FRACTION * table.rows as f64);
+    let rows = rows_of_path(scan, one).or(guess).zip(rows_of_path(scan, other));
+    rows.is_some_and(|(one, other)| one * OVERRULED_FACTOR + OVERRULED_ROWS < other)
 }
 
 fn score(scan: &Scan, path: &Path) -> (bool, usize, usize, usize, bool, bool) {
@@ -210,10 +256,17 @@ fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<
         let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
         let found =
             conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
-        // Two lists would multiply.
-        let found = found
-            .min_by_key(|(_, (equal, _))| is_list(equal))
-            .filter(|(_, (equal, _))| !is_list(equal) || !path.equal[given..].iter().any(is_list));
+        // Lists multiply.
+        let fits = |next: &Equal| {
+            let mut lists = path.equal[given..].iter().filter(|equal| is_list(equal)).peekable();
+            let length = |list: &Equal| match list {
+                Equal::Any(array) if let Some(array) = array.as_const() => array.elements().len().max(1),
+                _ => usize::MAX,
+            };
+            lists.peek().is_none() || lists.map(length).fold(length(next), usize::saturating_mul) <= COMBINATIONS_MAX
+        };
+        let found =
+            found.min_by_key(|(_, (equal, _))| is_list(equal)).filter(|(_, (equal, _))| !is_list(equal) || fits(equal));
         let Some((place, (equal, is_exact))) = found else {
             // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.
             let is_short = |part: &IndexColumn| {
@@ -304,17 +357,13 @@ fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> 
             [(0, *by), (1, by.swapped())].into_iter().find_map(|(side, by)| {
                 let fits = |(pair, part): &(&[Expr], &IndexColumn)| {
                     part.descending == parts[0].descending
-                        && as_key(scan, part, &pair[side]).is_some()
+                        && (as_key(scan, part, &pair[side]).is_some() || is_zoned(scan, part, &pair[side]))
                         && pair[side].as_sort_key().is_some() == part.collation.collator.is_some()
                         && is_value(scan, &pair[1 - side])
                 };
                 let values: Vec<Expr> =
                     pairs.chunks(2).zip(parts).take_while(fits).map(|(pair, _)| pair[1 - side].clone()).collect();
-                let by = match (by, 2 * values.len() < pairs.len()) {
-                    (Comparison::Less, true) => Comparison::LessOrEqual,
-                    (Comparison::Greater, true) => Comparison::GreaterOrEqual,
-                    _ => by,
-                };
+                let by = if 2 * values.len() < pairs.len() { inclusive(by) } else { by };
                 (!values.is_empty()).then_some(Bound::Compare(by, values))
             })
         }
@@ -326,6 +375,44 @@ fn bound(scan: &Scan, parts: &[IndexColumn], condition: &Expr) -> Option<Bound> 
                 .filter(|_| !is_open && parts[0].collation.collator.is_none())
                 .map(|_| Bound::Like(pattern.clone()))
         }
+        (Op::Call(_), _) if parts[0].collation.collator.is_none() => {
+            let (key, prefix) = required_prefix(condition)?;
+            as_key(scan, &parts[0], key)?;
+            let pattern = prefix.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_") + "%";
+            Some(Bound::Like(Expr::constant(Datum::Text(pattern), PgType::Text)))
+        }
+        (Op::Not, [test]) if test.op == Op::IsNull && scan.is_column(parts[0].column_id, &test.args[0]) => {
+            let column = scan.statistics.as_ref()?.column(scan.table.column_by_id(parts[0].column_id)?)?;
+            (column.null_fraction >= SPARSE_FRACTION).then_some(Bound::NotNull)
+        }
+        (Op::Or, arms) => keyset_bound(scan, &parts[..1], arms),
         _ => None,
     }
+}
+
+/// The bound `a >= $1`, which follows from `a > $1 OR (a = $1 AND …)`.
+fn keyset_bound(scan: &Scan, part: &[IndexColumn], arms: &[Expr]) -> Option<Bound> {
+    let first = arms.iter().find(|arm| matches!(arm.op, Op::Compare(_)))?;
+    let Bound::Compare(by, values) = bound(scan, part, first)? else { return None };
+    let is_tie =
+        |test: &Expr| matches!(equal(scan, &part[0], test), Some((Equal::Value(value), true)) if value == values[0]);
+
+    let follows = values[0].is_leaf() && arms.iter().all(|arm| arm == first || parts_of(arm).iter().any(is_tie));
+    follows.then(|| Bound::Compare(inclusive(by), values))
+}
+
+fn inclusive(by: Comparison) -> Comparison {
+    match by {
+        Comparison::Less => Comparison::LessOrEqual,
+        Comparison::Greater => Comparison::GreaterOrEqual,
+        _ => by,
+    }
+}
+
+/// Whether an expression is a `timestamp` column in the session's time zone, as in a comparison with `now()`.
+fn is_zoned(scan: &Scan, part: &IndexColumn, expr: &Expr) -> bool {
+    matches!((&expr.op, &expr.args[..]), (Op::Cast(_), [column])
+        if (column.ty.base, expr.ty.base) == (PgType::Timestamp, PgType::TimestampTz)
+            && expr.ty.typmod < 0
+            && scan.is_column(part.column_id, column))
 }

@@ -5,7 +5,7 @@ use sql_catalog::IndexColumn;
 use sql_storage::TermKind;
 use sql_types::{Datum, PgType};
 
-use super::{bound, equal, is_value, regions};
+use super::{bound, equal, is_value, is_zoned, regions};
 use crate::physical::scan::{Bound, Equal, Path, SearchOperator};
 
 /// The search of an index for all conditions that it serves.
@@ -30,6 +30,7 @@ fn comparison(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Sear
         Some((Equal::Value(value), _)) => (SearchOperator::Compare(Comparison::Equal), value),
         Some((Equal::Any(array), _)) => (SearchOperator::AnyOf, array),
         Some((Equal::Null, _)) => (SearchOperator::IsNull, Expr::constant(Datum::Null, PgType::Bool)),
+        _ if condition.op == Op::Or || condition.args.iter().any(|side| is_zoned(scan, part, side)) => return None,
         _ => match bound(scan, std::slice::from_ref(part), condition)? {
             Bound::Compare(by, mut values) => (SearchOperator::Compare(by), values.pop()?),
             Bound::Like(pattern) => (SearchOperator::Prefix, pattern),

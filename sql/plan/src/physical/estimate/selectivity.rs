@@ -5,6 +5,7 @@
 //! Source: Selinger and others, "Access Path Selection in a Relational Database Management System" (1979).
 
 mod extended;
+mod moment;
 mod sources;
 
 use std::cmp::Ordering;
@@ -16,6 +17,7 @@ use sql_error::stack::level;
 use sql_types::{Datum, compare};
 
 use crate::logical::conditions::implied;
+use crate::physical::prefix::{before_wildcards, required_prefix};
 use crate::physical::scan::{Bound, Equal, Path, SearchOperator};
 
 /// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
@@ -42,6 +44,7 @@ struct Column<'a> {
     scan: ColumnId,
     rows: f64,
     distinct: Option<f64>,
+    analyzed_ns: u64,
     statistics: &'a ColumnStatistics,
 }
 
@@ -93,9 +96,11 @@ impl<'a> Analyzed<'a> {
             match (&condition.op, &condition.args[..]) {
                 (Op::Compare(Comparison::Equal), [one, other]) => pairs.push((one, other)),
                 (Op::Compare(Comparison::NotEqual), [one, other]) if !self.is_empty() => {
-                    fraction *= 1.0 - self.equalities([(one, other)]);
+                    fraction *= self.unless_null(one, 1.0 - self.equalities([(one, other)]));
                 }
-                (Op::Compare(by), [one, other]) => {
+                (Op::Compare(by) | Op::CompareRows(by), [one, other, ..])
+                    if by.holds(Ordering::Less) != by.holds(Ordering::Greater) =>
+                {
                     let (column, by, value) = match (self.column(one), self.column(other)) {
                         (Some(column), None) => (column, *by, other),
                         (None, Some(column)) => (column, by.swapped(), one),
@@ -145,6 +150,12 @@ impl<'a> Analyzed<'a> {
         restrictions.map(|restriction| self.all([&restriction])).product::<f64>().max(f64::MIN_POSITIVE)
     }
 
+    /// Takes the rows in which a value is NULL out of a fraction.
+    fn unless_null(&self, value: &Expr, fraction: f64) -> f64 {
+        self.column(value)
+            .map_or(fraction, |column| (fraction - column.statistics.null_fraction).max(1.0 / column.rows))
+    }
+
     fn other(&self, condition: &Expr) -> Option<f64> {
         Some(match (&condition.op, &condition.args[..]) {
             _ if self.is_empty() => return None,
@@ -153,10 +164,20 @@ impl<'a> Analyzed<'a> {
                 let any = 1.0 - parts.iter().map(|part| 1.0 - self.all([part])).product::<f64>();
                 (any / self.implied_by(condition)).min(1.0)
             }
+            (Op::Not, [inner]) if matches!(inner.op, Op::In { .. }) => {
+                self.unless_null(&inner.args[0], 1.0 - self.all([inner]))
+            }
             (Op::Not, [inner]) => 1.0 - self.all([inner]),
             (Op::IsNull, [value]) => self.column(value)?.statistics.null_fraction,
-            (Op::In { .. }, [value, array]) => self.column(value)?.among(array),
+            (Op::In { .. }, [value, array]) => match self.column(value) {
+                Some(column) => column.among(array),
+                None => (EQUAL * array.as_const()?.elements().len() as f64).min(OTHER),
+            },
             (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
+            _ if let Some((text, prefix)) = required_prefix(condition) => {
+                self.column(text).map_or(BETWEEN, |column| column.starting_with(prefix))
+            }
+            (Op::Call(function), _) if matches!(function.name, "@>" | "<@" | "&&" | "@@") => EQUAL,
             (Op::Call(function), _) if function.name.starts_with('~') => PATTERN,
             (Op::Call(function), _) if function.name.starts_with("!~") => 1.0 - PATTERN,
             _ => return None,
@@ -167,8 +188,8 @@ impl<'a> Analyzed<'a> {
 /// How many rows a path leads to; `None` where statistics do not tell.
 pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     let (mut rows, index) = (scan.statistics.as_ref()?.rows as f64, path.index_in(&scan.table));
-    if index.predicate.is_some() {
-        return None;
+    if let Some(predicate) = index.predicate {
+        rows *= indexed_fraction(scan, path, scan.virtual_column(predicate).last()?);
     }
     let column = |at: usize| Column::of(scan, scan.table.position_of_id(index.columns.get(at)?.column_id)?);
     let mut fixed = Vec::new();
@@ -191,11 +212,28 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     for bound in &path.bounds {
         match bound {
             Bound::Compare(by, values) => bounds.push((*by, &values[0])),
-            Bound::Like(_) => rows *= BETWEEN,
+            Bound::Like(pattern) => {
+                let known = column(path.equal.len()).zip(pattern.as_const().and_then(Datum::as_str));
+                rows *= known.map_or(BETWEEN, |(column, pattern)| column.starting_with(before_wildcards(pattern)));
+            }
+            Bound::NotNull if path.bounds.len() == 1 => {
+                rows *= column(path.equal.len()).map_or(1.0, |column| 1.0 - column.statistics.null_fraction);
+            }
             Bound::NotNull | Bound::Search(..) => {}
         }
     }
     Some(if bounds.is_empty() { rows } else { rows * column(path.equal.len())?.within(&bounds) })
+}
+
+/// The fraction of a path's rows that its partial index has. Tests of the columns that the path narrows would count twice.
+fn indexed_fraction(scan: &Scan, path: &Path, predicate: &Expr) -> f64 {
+    let narrowed = path.index_in(&scan.table).columns.iter().take(path.equal.len() + path.bounds.len().min(1));
+    let narrowed =
+        Columns::from_iter(narrowed.filter_map(|part| Some(scan.first + scan.table.position_of_id(part.column_id)?)));
+    let tests = if predicate.op == Op::And { &predicate.args[..] } else { std::slice::from_ref(predicate) };
+
+    let analyzed = Analyzed { scans: [(scan.first, scan)].into(), ..Analyzed::default() };
+    analyzed.all(tests.iter().filter(|test| test.uses(|id| !narrowed.contains(&id))))
 }
 
 /// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns.
@@ -223,6 +261,7 @@ impl<'a> Column<'a> {
             id: scan.first + position,
             scan: scan.first,
             rows: table.rows as f64,
+            analyzed_ns: table.taken_ns,
             distinct: statistics.distinct,
             statistics,
         })
@@ -256,14 +295,22 @@ impl<'a> Column<'a> {
         list.as_const().map_or(UNKNOWN_LENGTH * self.equal(None), of_array).min(1.0)
     }
 
+    fn starting_with(self, prefix: &str) -> f64 {
+        let [first, last] = [prefix.to_owned(), format!("{prefix}{}", char::MAX)].map(Datum::Text);
+        self.between(&[(Comparison::GreaterOrEqual, &first), (Comparison::LessOrEqual, &last)], BETWEEN)
+    }
+
     fn within(self, bounds: &[(Comparison, &Expr)]) -> f64 {
         let guess = if bounds.len() > 1 { BETWEEN } else { OTHER };
-        let Some(bounds) = bounds.iter().map(|(by, value)| Some((*by, value.as_const()?))).collect::<Option<Vec<_>>>()
-        else {
-            return guess;
-        };
+        let values: Option<Vec<_>> =
+            bounds.iter().map(|(_, value)| moment::approximate(value, self.analyzed_ns)).collect();
+        values
+            .map_or(guess, |values| self.between(&Vec::from_iter(bounds.iter().map(|(by, _)| *by).zip(&values)), guess))
+    }
+
+    fn between(self, bounds: &[(Comparison, &Datum)], guess: f64) -> f64 {
         if self.statistics.lacks_values() {
-            return (self.rest() * self.part_by_width(&bounds).unwrap_or(guess)).max(self.equal(None));
+            return (self.rest() * self.part_by_width(bounds).unwrap_or(guess)).max(self.equal(None));
         }
 
         let holds = |value| bounds.iter().all(|(by, bound)| order(value, bound).is_some_and(|order| by.holds(order)));

@@ -1,0 +1,29 @@
+//! Approximates values such as `now() - interval '1 day'`, which are computed only when a plan runs.
+//!
+//! The time of ANALYZE stands for the present. The last day of a growing table then keeps its estimate as the statistics age.
+
+use sql_bind::tree::{Expr, Op};
+use sql_error::stack::level;
+use sql_types::{CastContext, Datum, TypeSettings, arithmetic_in_zone, cast};
+
+/// The value of a constant, or roughly that of an expression of the current time.
+pub(super) fn approximate(expr: &Expr, analyzed_ns: u64) -> Option<Datum> {
+    let value = |arg: &Expr| level(|| approximate(arg, analyzed_ns)).filter(|value| !value.is_null());
+    let converted = |value: Datum| {
+        let from = value.natural_type()?;
+        cast(value, from, expr.ty.base, -1, CastContext::Explicit, &TypeSettings::default()).ok()
+    };
+
+    match (&expr.op, &expr.args[..]) {
+        (Op::Const(constant), _) => Some(constant.clone()),
+        _ if !"DT".contains(expr.ty.base.category()) => None,
+        // All functions that return a point in time and take no argument read a clock.
+        (Op::Call(_), []) => converted(Datum::TimestampTz((analyzed_ns / 1_000) as i64)),
+        (Op::Call(function), [_, moment]) if function.name == "timezone" => converted(value(moment)?),
+        (Op::Cast(_), [inner]) => converted(value(inner)?),
+        (Op::Arithmetic(operator), [left, right]) => {
+            arithmetic_in_zone(*operator, &value(left)?, &value(right)?, &TypeSettings::default().timezone).ok()
+        }
+        _ => None,
+    }
+}
