@@ -29,8 +29,9 @@ pub use eval::{EvalContext, Step};
 pub use expr::{Comparison, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits};
 pub use pruning::{KeyTest, Membership, PartitionLevel};
 pub use rel::{
-    Aggregate, AggregateCall, Cte, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable, Node,
-    Rel, RowLock, Scan, SetKind, SetOperation, SortKey, StepSource, UserAggregate, Window, WindowCall, WindowFunction,
+    Aggregate, AggregateCall, Cte, CteBody, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable,
+    Node, Rel, RowLock, Scan, SetKind, SetOperation, SortKey, Supplier, UserAggregate, Window, WindowCall,
+    WindowFunction,
 };
 
 /// A column of a statement: its place among all of them, and in the row that the statement is executed with.

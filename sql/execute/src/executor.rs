@@ -61,7 +61,7 @@ mod vectorized;
 mod window;
 
 pub(crate) use check::CheckRows;
-pub(crate) use demand::drains_step;
+pub(crate) use demand::drains_cte;
 pub use demand::{Demand, has_effects, has_effects_after_first_row};
 pub use explain::Explanation;
 pub(crate) use expression::all_hold;

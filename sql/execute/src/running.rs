@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_bind::tree::{EvalContext, Expr, StepSource};
+use sql_bind::tree::{EvalContext, Expr, Supplier};
 use sql_catalog::{Catalog, LockMode, PinId, SequenceDescriptor, Table};
 use sql_context::SessionView;
 use sql_context::apart::Apart;
@@ -127,7 +127,7 @@ pub struct Running {
     pub is_one_of_several: bool,
     /// It inserts into a table that nobody else can see, and does not read it: see [`crate::dml::bulk_load`].
     pub may_load: bool,
-    /// The rows of its WITH queries that are executed apart from it.
+    /// The rows of its shared WITH items, or of its separate source query.
     pub steps: Vec<Arc<StepRows>>,
     /// Collects the statistics of its plans, under EXPLAIN ANALYZE.
     pub profile: Option<Arc<Profile>>,
@@ -198,13 +198,13 @@ impl Running {
         self.steps.first().is_some_and(|step| step.is_on_demand())
     }
 
-    /// The rows that a step node reads.
-    pub(crate) fn step_rows(&self, source: StepSource) -> &Arc<StepRows> {
+    /// Rows from outside the statement.
+    pub(crate) fn supplied_rows(&self, source: Supplier) -> &Arc<StepRows> {
         let transition = || self.transition.as_ref().expect("only a trigger's statements can name its tables");
         match source {
-            StepSource::Query(place) => &self.steps[place],
-            StepSource::OldRows => &transition().old,
-            StepSource::NewRows => &transition().new,
+            Supplier::Source => &self.steps[0],
+            Supplier::OldRows => &transition().old,
+            Supplier::NewRows => &transition().new,
         }
     }
 

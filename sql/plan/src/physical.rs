@@ -19,6 +19,7 @@ mod properties;
 mod prune;
 mod scan;
 mod search;
+mod target_order;
 
 pub(crate) use estimate::rows_read;
 pub(crate) use plan::modes::Test;
@@ -38,7 +39,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Cte, Expr, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{ColumnId, Cte, CteBody, Expr, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
 use crate::logical::Context;
@@ -54,6 +55,8 @@ pub(crate) struct Usage {
     pub needs_one_row: bool,
     /// Its statement locks and changes the rows.
     pub locks_rows: bool,
+    /// So many leading outputs identify the rows of an UPDATE or DELETE without FROM, which joins must not reorder.
+    pub target_key_width: usize,
 }
 
 /// Plans a statement's query, and each of its subqueries and materialized WITH queries once.
@@ -61,12 +64,21 @@ pub(crate) struct Planner {
     context: Arc<Context>,
     subplans: RefCell<Subplans>,
     ctes: RefCell<BTreeMap<usize, Arc<CtePlan>>>,
+    /// The estimated rows of each shared WITH item.
+    shared_rows: Vec<f64>,
     last_node: Cell<usize>,
 }
 
 impl Planner {
-    pub fn new(context: Arc<Context>) -> Planner {
-        Planner { context, subplans: RefCell::default(), ctes: RefCell::default(), last_node: Cell::new(0) }
+    pub fn new(context: Arc<Context>, shared: &[SharedCte]) -> Planner {
+        let shared_rows = shared.iter().map(|cte| cte.plan.root.rows).collect();
+        Planner {
+            context,
+            shared_rows,
+            subplans: RefCell::default(),
+            ctes: RefCell::default(),
+            last_node: Cell::new(0),
+        }
     }
 
     /// Plans the statement's own query. Returns its root, its outputs and the plans of its subqueries.
@@ -84,19 +96,30 @@ impl Planner {
         }
 
         let needs_one_row = subquery.kind == SubqueryKind::Exists;
-        let usage = Usage { needs_one_row, locks_rows: false };
+        let usage = Usage { needs_one_row, ..Usage::default() };
         let planned = Arc::new(self.plan_nested(subquery.rel.clone(), &subquery.columns, usage));
         self.subplans.borrow_mut().insert(subquery.id, planned.clone());
         planned
     }
 
-    fn cte(&self, cte: &Cte) -> Arc<CtePlan> {
+    fn cte_reader(&self, cte: &Cte, columns: Vec<ColumnId>) -> PhysicalNode {
+        match cte.body {
+            CteBody::Query(ref query) => PhysicalNode::Cte { cte: self.cte(cte, query), columns },
+            CteBody::Shared(position) => {
+                let rows = self.shared_rows.get(position).copied();
+                PhysicalNode::SharedCte { position, name: cte.name.clone(), columns, rows }
+            }
+        }
+    }
+
+    fn cte(&self, cte: &Cte, query: &Rel) -> Arc<CtePlan> {
         if let Some(planned) = self.ctes.borrow().get(&cte.id) {
             return planned.clone();
         }
 
-        let Cte { id, name, rel, columns, outer, traits, .. } = cte.clone();
-        let root = self.plan_nested(rel, &columns, Usage::default());
+        let Cte { id, traits, .. } = *cte;
+        let (name, columns, outer) = (cte.name.clone(), cte.columns.clone(), cte.outer.clone());
+        let root = self.plan_nested(query.clone(), &columns, Usage::default());
         let planned = Arc::new(CtePlan { id, name, root, columns, outer, traits });
         self.ctes.borrow_mut().insert(id, planned.clone());
         planned
@@ -118,8 +141,9 @@ impl Planner {
 
     fn implement(&self, memo: &Group, outputs: &mut [Expr], usage: Usage) -> PhysicalPlan {
         let wanted = Vec::from_iter(usage.needs_one_row.then(|| row_count(1)));
-        let mut root =
-            Search::new(self, memo, outputs, usage).plan(memo, Required { wanted, ..Required::default() }).plan;
+        let search = Search::new(self, memo, outputs, usage);
+        let root = search.plan(memo, Required { wanted, ..Required::default() }).plan;
+        let mut root = target_order::restore(&search, root, &outputs[..usage.target_key_width]);
 
         postpone::postpone_columns(&mut root, outputs);
         prune::prune_columns(&mut root, outputs);

@@ -9,31 +9,32 @@ mod target;
 use std::sync::Arc;
 
 use sql_bind::dml::{
-    BoundAction, BoundBody, BoundCte, BoundNewRows, BoundQuery, BoundStatement, BoundWrite, MergeAction, RowExprs,
+    BoundAction, BoundBody, BoundCte, BoundNewRows, BoundStatement, BoundWrite, MergeAction, RowExprs,
 };
-use sql_bind::tree::{StepSource, Traits};
+use sql_bind::tree::Traits;
 use sql_catalog::Table;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 
 use crate::physical::{
     Action, ChangePlan, ConflictPlan, MergeClause, Mutation, NewRowsPlan, NodeId, PhysicalNode, PhysicalPlan,
-    Projection, QueryPlan, SharedCte, TargetRows,
+    Projection, QueryPlan, SharedCte, TargetRows, Usage,
 };
-use projection::{project, unshared};
+use projection::project;
 
 impl QueryPlan {
     /// Plans a statement whose body or WITH clause writes.
     pub fn of_statement(statement: BoundStatement) -> Arc<QueryPlan> {
         let mut ctes = Vec::new();
         for BoundCte { name, body, is_read, is_recursive } in statement.ctes {
-            let mut plan = plan_body(body);
+            let mut plan = plan_body(body, &ctes);
             if plan.mutation().is_none() && advances_effects(&plan, &ctes) {
                 plan = plan.with_traits(Traits::VOLATILE | Traits::EFFECTS);
             }
             ctes.push(SharedCte { name, plan: Arc::new(plan), is_read, is_recursive });
         }
-        Arc::new(QueryPlan { ctes, ..plan_body(statement.body) })
+        let plan = plan_body(statement.body, &ctes);
+        Arc::new(QueryPlan { ctes, ..plan })
     }
 
     /// Plans the INSERT that fills the first columns of a new table from a query whose outputs have their types.
@@ -51,31 +52,29 @@ impl QueryPlan {
     }
 }
 
-fn plan_body(body: BoundBody) -> QueryPlan {
+fn plan_body(body: BoundBody, ctes: &[SharedCte]) -> QueryPlan {
     match body {
-        BoundBody::Query(query) => unshared(QueryPlan::new(query.rel, query.outputs, query.columns)),
-        BoundBody::Write(write) => plan_write(*write),
+        BoundBody::Query(query) => QueryPlan::plan(*query, Usage::default(), ctes),
+        BoundBody::Write(write) => plan_write(*write, ctes),
     }
 }
 
-fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite) -> QueryPlan {
+fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite, ctes: &[SharedCte]) -> QueryPlan {
     let returning = returning.map(|returning| returning.values);
     let returning_has_effects = returning.as_ref().is_some_and(RowExprs::has_side_effects);
     let values = if returning_has_effects { None } else { target::take_values(&action, &mut source) };
 
-    let BoundQuery { rel, outputs, columns } = source;
-    let mut input = match action {
-        BoundAction::Insert { .. } => QueryPlan::new(rel, outputs, columns),
-        _ => QueryPlan::for_change(rel, outputs, columns),
-    };
+    let usage = target::usage(&action, &source);
+    let mut input = QueryPlan::plan(source, usage, ctes);
 
     let is_row_by_row = returning_has_effects || batching::is_order_sensitive(&action, &input);
     if is_row_by_row && (input.traits.has(Traits::EFFECTS) || batching::returns_setting(&input)) {
         // The input must compute each row only after the previous one has been written.
-        input = Arc::new(unshared(input).with_traits(Traits::SEES_WRITES));
+        input = input.with_traits(Traits::SEES_WRITES);
     }
 
     let action = plan_action(action, &input, values);
+    let input = Arc::new(input);
     with_returning(Mutation { table, input, action, is_row_by_row, returns_rows: returning.is_some() }, returning)
 }
 
@@ -113,7 +112,7 @@ fn with_returning(mutation: Mutation, returning: Option<RowExprs>) -> QueryPlan 
 fn advances_effects(plan: &QueryPlan, ctes: &[SharedCte]) -> bool {
     let mut found = false;
     plan.root.clone().filter(plan.outputs.clone()).walk_with_subplans(&plan.subplans, &mut |operator| {
-        if let PhysicalNode::Step { source: StepSource::Query(position), .. } = operator.node {
+        if let PhysicalNode::SharedCte { position, .. } = operator.node {
             found |= ctes.get(position).is_some_and(|cte| cte.plan.has_optional_effects());
         }
     });

@@ -12,7 +12,7 @@ pub(crate) use checks::{check_return, check_shadowing};
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{RoutineCall, StepSource};
+use sql_bind::tree::{RoutineCall, Supplier};
 use sql_bind::{TransitionTable, name_parts};
 use sql_catalog::{RoutineDescriptor, RoutineType, RoutineVolatility};
 use sql_error::stack::level_async;
@@ -129,7 +129,7 @@ pub(crate) async fn run_trigger<H: Host>(
     ];
 
     let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), result)?;
-    for (name, source) in [(&trigger.old_table, StepSource::OldRows), (&trigger.new_table, StepSource::NewRows)] {
+    for (name, source) in [(&trigger.old_table, Supplier::OldRows), (&trigger.new_table, Supplier::NewRows)] {
         let declare = |name| TransitionTable { name, source, fields: row.fields.clone().unwrap_or_default() };
         interpreter.frame.transition_tables.extend(name.clone().map(declare));
     }

@@ -54,3 +54,4 @@ mod templates;
 mod two_nodes;
 mod user_types;
 mod vectorized;
+mod write_plans;

@@ -10,7 +10,7 @@ use sql_types::{CastContext, Collator, PgType, Type};
 
 use super::{Binder, Result};
 use crate::dml::BoundQuery;
-use crate::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, StepSource};
+use crate::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, Supplier};
 
 /// Binds the queries of one foreign key.
 pub struct ForeignKeyQueries<'a> {
@@ -63,7 +63,7 @@ impl ForeignKeyQueries<'_> {
             ids.push(id);
         }
 
-        let keys = Rel::leaf(Node::Step(StepSource::OldRows, "keys".to_owned(), ids));
+        let keys = Rel::leaf(Node::Supplied(Supplier::OldRows, "keys".to_owned(), ids));
         let rel = keys.join(JoinKind::Left, children.filter(self.has_key(&outputs)), on);
         Ok(BoundQuery { rel, outputs, columns: binder.columns })
     }

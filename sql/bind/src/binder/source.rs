@@ -4,7 +4,7 @@ use sql_types::{PgType, Type};
 use sqlparser::ast;
 
 use super::{Binder, Output, Query, Result};
-use crate::tree::{Node, Rel, StepSource};
+use crate::tree::{Node, Rel, Supplier};
 
 /// Where the rows of a statement's source query come from.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,6 @@ impl Binder<'_> {
             ids.push(id);
             outputs.push(Output { name: name.clone(), expr });
         }
-        Ok(Query { rel: Rel::leaf(Node::Step(StepSource::Query(0), "source".to_owned(), ids)), outputs })
+        Ok(Query { rel: Rel::leaf(Node::Supplied(Supplier::Source, "source".to_owned(), ids)), outputs })
     }
 }

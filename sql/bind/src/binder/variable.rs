@@ -14,7 +14,7 @@ use sqlparser::ast;
 use super::expression::field_named;
 use super::query::only_expression;
 use super::{Binder, Output, Result, fail};
-use crate::tree::{Expr, Node, Op, Rel, StepSource, Traits};
+use crate::tree::{Expr, Node, Op, Rel, Supplier, Traits};
 
 /// The variables that a statement can name.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ pub struct TransitionTable {
     /// Its name.
     pub name: String,
     /// Whether it has the old or the new rows.
-    pub source: StepSource,
+    pub source: Supplier,
     /// Its columns.
     pub fields: Arc<[Field]>,
 }
@@ -190,7 +190,7 @@ impl<'a> Binder<'a> {
         let (names, ids): (_, Vec<_>) =
             table.fields.iter().map(|field| (field.name.clone(), self.new_column(field.ty.clone()))).unzip();
         let columns = self.named_columns(names, &ids);
-        Some((Rel::leaf(Node::Step(table.source, name.to_owned(), ids)), columns))
+        Some((Rel::leaf(Node::Supplied(table.source, name.to_owned(), ids)), columns))
     }
 
     /// The number of the parameter that holds the refcursor variable of this name, if there is one.

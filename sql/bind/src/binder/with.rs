@@ -9,7 +9,7 @@ use sqlparser::ast::{self, SetExpr};
 
 use super::scope::rename;
 use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
-use crate::tree::{ColumnId, Cte, JoinKind, Node, Op, Rel, SetKind, StepSource};
+use crate::tree::{ColumnId, Cte, CteBody, JoinKind, Node, Op, Rel, SetKind, Traits};
 
 /// A query that FROM can name.
 pub(super) struct Named {
@@ -20,13 +20,10 @@ pub(super) struct Named {
 
 enum Rows {
     Bound(Arc<Cte>),
-    /// Those of the step at this place.
-    Step(usize),
-    /// It is the change at this place among the steps, and nothing has read it so far.
-    Unread {
-        place: usize,
-        is_returning: bool,
-    },
+    /// A shared item that nothing has read so far.
+    Unread(Arc<Cte>),
+    /// A write without RETURNING, by its position among the shared items.
+    NotReturned(usize),
     /// It is being bound, and may name itself once here. The column counts its rounds. So many of its columns can be named: those of
     /// SEARCH and CYCLE cannot yet.
     WorkTable(ColumnId, usize),
@@ -94,7 +91,7 @@ impl Binder<'_> {
 
         let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
         let is_fenced = is_fenced || cte.materialized == Some(ast::CteAsMaterialized::Materialized);
-        let cte = Cte { id, name: name.clone(), rel, columns: ids, outer, traits, is_fenced };
+        let cte = Cte { id, name: name.clone(), body: CteBody::Query(rel), columns: ids, outer, traits, is_fenced };
         self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
         Ok(())
     }
@@ -104,22 +101,35 @@ impl Binder<'_> {
         self.named.iter().filter_map(|named| if let Rows::Bound(cte) = &named.rows { Some(cte.id) } else { None }).max()
     }
 
-    /// Makes a separately executed WITH item visible to FROM clauses. `fields` is `None` if it lacks RETURNING.
-    pub(crate) fn name_step(
+    /// Makes a [shared](CteBody::Shared) WITH item visible to FROM clauses. `fields` is `None` if it lacks RETURNING.
+    pub(crate) fn name_shared(
         &mut self,
         alias: &ast::TableAlias,
-        place: usize,
+        position: usize,
         fields: Option<Vec<Field>>,
     ) -> Result<()> {
-        let rows = Rows::Unread { place, is_returning: fields.is_some() };
+        let cte = Cte {
+            id: self.next_subplan(),
+            name: normalize(&alias.name),
+            body: CteBody::Shared(position),
+            columns: Vec::new(),
+            outer: Vec::new(),
+            traits: Traits::default(),
+            is_fenced: true,
+        };
+        let rows = if fields.is_some() { Rows::Unread(Arc::new(cte)) } else { Rows::NotReturned(position) };
         let columns = fields.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
         self.named.push(Named { name: normalize(&alias.name), columns: renamed(columns, alias)?, rows });
         Ok(())
     }
 
-    /// Ends the scope of a statement's top-level WITH. Returns the positions of the steps that nothing reads.
-    pub(crate) fn finish_steps(&mut self) -> Vec<usize> {
-        let unread = |named: Named| if let Rows::Unread { place, .. } = named.rows { Some(place) } else { None };
+    /// Ends the scope of a statement's top-level WITH. Returns the positions of the shared items that nothing reads.
+    pub(crate) fn finish_shared(&mut self) -> Vec<usize> {
+        let unread = |named: Named| match named.rows {
+            Rows::Unread(cte) if let CteBody::Shared(position) = cte.body => Some(position),
+            Rows::NotReturned(position) => Some(position),
+            _ => None,
+        };
         self.named.drain(..).filter_map(unread).collect()
     }
 
@@ -138,12 +148,12 @@ impl Binder<'_> {
         let mut columns = self.named_columns(names, &ids);
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
-            Rows::Step(place) => Node::Step(StepSource::Query(*place), name.to_owned(), ids),
-            &Rows::Unread { place: step, is_returning: true } => {
-                self.named[place].rows = Rows::Step(step);
-                Node::Step(StepSource::Query(step), name.to_owned(), ids)
+            Rows::Unread(cte) => {
+                let cte = cte.clone();
+                self.named[place].rows = Rows::Bound(cte.clone());
+                Node::Cte(cte, ids)
             }
-            Rows::Unread { .. } => {
+            Rows::NotReturned(_) => {
                 let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
                 return fail(code::FEATURE_NOT_SUPPORTED, message);
             }

@@ -74,7 +74,7 @@ impl BoundStatement {
             }
         };
 
-        binder.finish_steps().into_iter().for_each(|unread| ctes[unread].is_read = false);
+        binder.finish_shared().into_iter().for_each(|unread| ctes[unread].is_read = false);
         Ok(BoundStatement { ctes, body, columns })
     }
 }
@@ -119,7 +119,7 @@ fn reads_per_row(write: &Write, name: &str) -> bool {
         || matches!(&write.command, Command::Insert(insert) if mentions(&insert.on_conflict, name))
 }
 
-/// Binds a write in WITH as a step, and makes its name visible.
+/// Binds a write in WITH, and makes its name visible.
 fn bind_write_item(
     alias: &ast::TableAlias,
     with: Option<&ast::With>,
@@ -141,7 +141,7 @@ fn bind_write_item(
         }
         binder.nested(|binder| bind_write(write, binder))
     })?;
-    binder.name_step(alias, ctes.len(), write.returning.as_ref().map(|returning| returning.fields.clone()))?;
+    binder.name_shared(alias, ctes.len(), write.returning.as_ref().map(|returning| returning.fields.clone()))?;
     ctes.push(BoundCte {
         name: normalize(&alias.name),
         body: BoundBody::Write(write),
@@ -151,7 +151,7 @@ fn bind_write_item(
     Ok(())
 }
 
-/// Binds a WITH query and makes its name visible. It becomes a step if its readers could otherwise get different rows:
+/// Binds a WITH query and makes its name visible. It is shared if its readers could otherwise get different rows:
 /// from a volatile function, SKIP LOCKED or an unordered LIMIT.
 fn bind_query_item(
     cte: &ast::Cte,
@@ -168,15 +168,15 @@ fn bind_query_item(
     // Repeating a query would also repeat the WITH queries that it reads.
     let reads_with = binder.mentions_with_item(&cte.query) || (is_recursive && mentions(&cte.query, &name));
     let may_repeat = cte.materialized == Some(ast::CteAsMaterialized::NotMaterialized) && !reads_with;
-    let is_step = if is_shared { is_volatile || locks || !may_repeat } else { is_volatile && binder.has_steps };
-    if !is_step {
+    let runs_once = if is_shared { is_volatile || locks || !may_repeat } else { is_volatile && binder.has_steps };
+    if !runs_once {
         // Inlined into a join, a query with a locking clause could run repeatedly and lock other rows each time.
         return binder.name_query(cte, query, locks);
     }
 
     binder.has_steps = true;
     let fields = query.outputs.iter().map(|out| Field { name: out.name.clone(), ty: out.expr.ty.clone() });
-    binder.name_step(&cte.alias, ctes.len(), Some(fields.collect()))?;
+    binder.name_shared(&cte.alias, ctes.len(), Some(fields.collect()))?;
     let is_recursive = is_recursive && reads_with && !locks;
     ctes.push(BoundCte { name, body: query_body(query, binder), is_read: true, is_recursive });
     Ok(())

@@ -39,8 +39,8 @@ pub enum Node {
     Functions(Vec<(ColumnId, Expr)>, Option<ColumnId>),
     /// The rows of a WITH query, under these columns.
     Cte(Arc<Cte>, Vec<ColumnId>),
-    /// Rows that are computed apart from the statement proper, with their name and columns.
-    Step(StepSource, String, Vec<ColumnId>),
+    /// Rows from outside the statement, with their name and columns.
+    Supplied(Supplier, String, Vec<ColumnId>),
     /// The rows of the last round of the recursion that counts its rounds in this column.
     WorkTable(ColumnId, Vec<ColumnId>),
     /// The rows for which all of these hold.
@@ -141,7 +141,7 @@ pub struct Cte {
     /// What the statement calls it.
     pub name: String,
     /// What gives its rows.
-    pub rel: Rel,
+    pub body: CteBody,
     /// The columns that it selects.
     pub columns: Vec<ColumnId>,
     /// The columns of enclosing queries that it depends on.
@@ -150,6 +150,22 @@ pub struct Cte {
     pub traits: Traits,
     /// It was said to be MATERIALIZED.
     pub is_fenced: bool,
+}
+
+/// The producer of a WITH item's rows.
+#[derive(Clone, Debug)]
+pub enum CteBody {
+    /// A query that is planned with its readers.
+    Query(Rel),
+    /// The write or query at this position among those that all parts of a writing statement share.
+    Shared(usize),
+}
+
+impl Cte {
+    /// Its query, unless it is shared.
+    pub fn query(&self) -> Option<&Rel> {
+        if let CteBody::Query(rel) = &self.body { Some(rel) } else { None }
+    }
 }
 
 /// What a join does with rows that have no partner. A right join is a left one with its sides swapped.
@@ -408,7 +424,7 @@ impl Node {
         match self {
             Node::Scan(scan) => to.extend(scan.first..scan.first + scan.table.columns.len()),
             Node::System(table, first) => to.extend(*first..first + table.columns.len()),
-            Node::Values(ids, _) | Node::Cte(_, ids) | Node::Step(.., ids) | Node::WorkTable(_, ids) => {
+            Node::Values(ids, _) | Node::Cte(_, ids) | Node::Supplied(.., ids) | Node::WorkTable(_, ids) => {
                 to.extend(ids.iter().copied())
             }
             Node::Functions(list, number) => to.extend(list.iter().map(|(id, _)| *id).chain(*number)),
@@ -533,11 +549,11 @@ impl Rel {
     }
 }
 
-/// Where the rows of a [`Node::Step`] come from.
+/// Where the rows of a [`Node::Supplied`] come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StepSource {
-    /// The WITH query or source query at this position among the statement's steps.
-    Query(usize),
+pub enum Supplier {
+    /// A query that reads another snapshot, or that has already run.
+    Source,
     /// The OLD TABLE of the running trigger.
     OldRows,
     /// Its NEW TABLE.

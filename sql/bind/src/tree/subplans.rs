@@ -14,7 +14,7 @@ impl Rel {
             visit(rel);
             pending.extend(&rel.inputs);
             if let Node::Cte(cte, _) = &rel.node {
-                pending.extend(seen.insert(cte.id).then_some(&cte.rel));
+                pending.extend(cte.query().filter(|_| seen.insert(cte.id)));
             }
 
             rel.node.for_each_expr(|expr| {

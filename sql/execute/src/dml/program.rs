@@ -18,7 +18,7 @@ use super::constraints::{Actions, end_statement};
 use super::operator::MutationOperator;
 use super::pending::Pending;
 use super::returning::Changed;
-use crate::executor::{Demand, drains_step, execute, execute_for, has_effects, is_row_error};
+use crate::executor::{Demand, drains_cte, execute, execute_for, has_effects, is_row_error};
 use crate::step_rows::{StepProducer, StepRows};
 use crate::{KeptRows, RowStream, Running};
 
@@ -200,7 +200,7 @@ impl WriteProgram {
 
         let mut drained = Vec::new();
         for (position, cte) in self.plan.ctes.iter().enumerate().rev() {
-            if !cte.is_recursive && complete.iter().any(|reader| drains_step(reader, position)) {
+            if !cte.is_recursive && complete.iter().any(|reader| drains_cte(reader, position)) {
                 complete.push(&cte.plan);
                 drained.push(position);
             }

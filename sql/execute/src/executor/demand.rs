@@ -1,6 +1,6 @@
 //! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
 
-use sql_bind::tree::{JoinKind, LockPhase, StepSource, Traits};
+use sql_bind::tree::{JoinKind, LockPhase, Traits};
 use sql_plan::QueryPlan;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
@@ -45,12 +45,12 @@ pub fn has_effects_after_first_row(plan: &QueryPlan) -> bool {
     }
 }
 
-/// Whether a query that runs to its end reads all rows of the WITH query at this position among its statement's steps.
-pub(crate) fn drains_step(plan: &QueryPlan, step: usize) -> bool {
+/// Whether a query that runs to its end reads all rows of the shared WITH item at this position.
+pub(crate) fn drains_cte(plan: &QueryPlan, cte: usize) -> bool {
     let mut drained = vec![&plan.root];
     while let Some(rel) = drained.pop() {
         match &rel.node {
-            PhysicalNode::Step { source, .. } if *source == StepSource::Query(step) => return true,
+            PhysicalNode::SharedCte { position, .. } if *position == cte => return true,
             PhysicalNode::Limit { .. } => {}
             PhysicalNode::Filter { conditions } if conditions.iter().any(|condition| !condition.uses(|_| true)) => {}
             PhysicalNode::Join { kind, .. } if *kind != JoinKind::Full => drained.push(&rel.inputs[0]),

@@ -13,7 +13,7 @@ mod on_demand;
 use std::sync::Arc;
 
 use futures::stream;
-use sql_bind::tree::{ColumnId, Expr, JoinKind, LockPhase, LockedTable, StepSource, Traits};
+use sql_bind::tree::{ColumnId, Expr, JoinKind, LockPhase, LockedTable, Supplier, Traits};
 use sql_plan::QueryPlan;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan};
 
@@ -81,8 +81,8 @@ fn split(plan: &QueryPlan) -> Option<Split> {
         rel.lookahead_rows = 0;
         rel = &mut rel.inputs[0];
     }
-    let step = PhysicalPlan::leaf(PhysicalNode::Step {
-        source: StepSource::Query(0),
+    let step = PhysicalPlan::leaf(PhysicalNode::Supplied {
+        source: Supplier::Source,
         name: String::new(),
         columns: rel.columns.clone(),
     });

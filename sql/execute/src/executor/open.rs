@@ -67,7 +67,10 @@ fn open_rows<'a, 'p>(rel: &'p PhysicalPlan, run: &'a mut Execution<'p>) -> BoxFu
         PhysicalNode::Unit => source::unit(),
         PhysicalNode::Values { columns: ids, rows } => source::values(ids, rows),
         PhysicalNode::Cte { cte, columns: ids } => source::cte(cte, ids, run),
-        PhysicalNode::Step { source: rows, columns: ids, .. } => source::step(run.running.step_rows(*rows), ids),
+        PhysicalNode::SharedCte { position, columns, .. } => source::step(&run.running.steps[*position], columns),
+        PhysicalNode::Supplied { source: rows, columns: ids, .. } => {
+            source::step(run.running.supplied_rows(*rows), ids)
+        }
         PhysicalNode::WorkTable { round, columns: ids } => buffer::replay(run.work_tables[round].clone(), ids),
         PhysicalNode::Filter { conditions } => pipeline::filter(rel, conditions),
         PhysicalNode::Map { values: columns } => pipeline::map(rel, columns),

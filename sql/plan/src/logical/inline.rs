@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_bind::tree::{Cte, Expr, Node, Op, Rel, Traits};
+use sql_bind::tree::{Cte, CteBody, Expr, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
 use super::context::Context;
@@ -11,10 +11,10 @@ use super::context::Context;
 pub(super) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], context: &Context) {
     if matches!(&rel.node, Node::Cte(cte, _) if is_inlined(cte))
         && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
+        && let Cte { body: CteBody::Query(query), columns, .. } = Arc::unwrap_or_clone(cte)
     {
-        let cte = Arc::unwrap_or_clone(cte);
-        let sources = cte.columns.into_iter().map(|id| Expr::column(id, context.ty(id)));
-        *rel = cte.rel.then(Node::Map(ids.into_iter().zip(sources).collect()));
+        let sources = columns.into_iter().map(|id| Expr::column(id, context.ty(id)));
+        *rel = query.then(Node::Map(ids.into_iter().zip(sources).collect()));
     }
 
     outputs.iter_mut().for_each(|output| inline_in_subqueries(output, context));
@@ -36,7 +36,10 @@ fn inline_in_subqueries(expr: &mut Expr, context: &Context) {
 }
 
 fn is_inlined(cte: &Arc<Cte>) -> bool {
-    Arc::strong_count(cte) == 1 && !cte.is_fenced && !cte.traits.has(Traits::VOLATILE) && !locks_without_limit(&cte.rel)
+    Arc::strong_count(cte) == 1
+        && !cte.is_fenced
+        && !cte.traits.has(Traits::VOLATILE)
+        && cte.query().is_some_and(|query| !locks_without_limit(query))
 }
 
 /// Whether conditions from above could change which rows are locked. Those of a CTE's reader must not, as in PostgreSQL.

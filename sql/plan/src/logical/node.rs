@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use sql_bind::tree::{
     Aggregate, ColumnId, Columns, Cte, Expr, JoinKind, LockedTable, Node, Scan, SetKind, SetOperation, SortKey,
-    StepSource, UserAggregate, Window, WindowCall, WindowFunction,
+    Supplier, UserAggregate, Window, WindowCall, WindowFunction,
 };
 use sql_catalog::pg_catalog::SystemTable;
 
@@ -33,8 +33,8 @@ pub(crate) enum LogicalNode {
         cte: Arc<Cte>,
         columns: Vec<ColumnId>,
     },
-    Step {
-        source: StepSource,
+    Supplied {
+        source: Supplier,
         name: String,
         columns: Vec<ColumnId>,
     },
@@ -91,7 +91,7 @@ impl From<Node> for LogicalNode {
             Node::Values(columns, rows) => LogicalNode::Values { columns, rows },
             Node::Functions(calls, ordinality) => LogicalNode::Functions { calls, ordinality },
             Node::Cte(cte, columns) => LogicalNode::Cte { cte, columns },
-            Node::Step(source, name, columns) => LogicalNode::Step { source, name, columns },
+            Node::Supplied(source, name, columns) => LogicalNode::Supplied { source, name, columns },
             Node::WorkTable(round, columns) => LogicalNode::WorkTable { round, columns },
             Node::Filter(conditions) => LogicalNode::Filter { conditions },
             Node::Map(values) => LogicalNode::Map { values },
@@ -164,7 +164,7 @@ impl LogicalNode {
             LogicalNode::System { table, first } => to.extend(*first..first + table.columns.len()),
             LogicalNode::Values { columns: ids, .. }
             | LogicalNode::Cte { columns: ids, .. }
-            | LogicalNode::Step { columns: ids, .. }
+            | LogicalNode::Supplied { columns: ids, .. }
             | LogicalNode::WorkTable { columns: ids, .. } => to.extend(ids.iter().copied()),
             LogicalNode::Functions { calls: list, ordinality: number } => {
                 to.extend(list.iter().map(|(id, _)| *id).chain(*number))

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_bind::tree::{Cte, Expr, JoinKind, Node, Op, Rel, Subquery, Traits};
+use sql_bind::tree::{Cte, CteBody, Expr, JoinKind, Node, Op, Rel, Subquery, Traits};
 use sql_error::checkpoint;
 use sql_error::stack::level;
 
@@ -56,7 +56,9 @@ impl Normalizer<'_> {
             Node::Map(values) => values.iter_mut().for_each(|(_, value)| _ = self.simplifier.value(value)),
             Node::Cte(cte, _) if let Some(done) = self.ctes.get(&cte.id) => *cte = done.clone(),
             Node::Cte(cte, _) => {
-                level(|| self.query(&mut Arc::make_mut(cte).rel));
+                if let CteBody::Query(query) = &mut Arc::make_mut(cte).body {
+                    level(|| self.query(query));
+                }
                 self.ctes.insert(cte.id, cte.clone());
             }
             Node::Filter(conditions) => {
@@ -128,7 +130,12 @@ struct SubqueryUses {
 impl SubqueryUses {
     fn count_in_query(&mut self, rel: &Rel) {
         rel.walk(&mut |part| match &part.node {
-            Node::Cte(cte, _) if self.seen.insert(cte.id) => level(|| self.count_in_query(&cte.rel)),
+            Node::Cte(cte, _)
+                if self.seen.insert(cte.id)
+                    && let Some(query) = cte.query() =>
+            {
+                level(|| self.count_in_query(query))
+            }
             node => node.for_each_expr(|expr| self.count_in_expr(expr)),
         });
     }

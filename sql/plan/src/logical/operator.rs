@@ -116,7 +116,7 @@ impl UserDefinedLogicalNodeCore for Operator {
             LogicalNode::Scan(_) => "IndexScan",
             LogicalNode::System { .. } => "SystemScan",
             LogicalNode::Functions { .. } => "FunctionScan",
-            LogicalNode::Cte { .. } | LogicalNode::Step { .. } => "CteScan",
+            LogicalNode::Cte { .. } | LogicalNode::Supplied { .. } => "CteScan",
             LogicalNode::WorkTable { .. } => "WorkTableScan",
             LogicalNode::Filter { .. } => "PinnedFilter",
             LogicalNode::Map { .. } => "PinnedProjection",
@@ -156,7 +156,7 @@ impl UserDefinedLogicalNodeCore for Operator {
             LogicalNode::Values { rows, .. } => details.push(format!("{} rows", rows.len())),
             LogicalNode::System { table, .. } => details.push(table.name.to_string()),
             LogicalNode::Cte { cte, .. } => details.push(cte.name.clone()),
-            LogicalNode::Step { name, .. } => details.push(name.clone()),
+            LogicalNode::Supplied { name, .. } => details.push(name.clone()),
             LogicalNode::Map { values: list } | LogicalNode::Functions { calls: list, .. } => {
                 details.extend(
                     list.iter().map(|(id, value)| self.context.lower_definition(*id, value, &scope).to_string()),

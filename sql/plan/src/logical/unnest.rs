@@ -125,6 +125,11 @@ impl Unnesting<'_> {
             return None;
         }
 
+        // A shared WITH item may have claimed the rows of a queue. IN looks those up, whatever the queue's size.
+        if outer.is_empty() && reads_shared_cte(rel) {
+            return None;
+        }
+
         let columns = left.defined();
         let mut right = self.matching_rows(&test, left);
         let mut on = Vec::new();
@@ -274,6 +279,12 @@ fn has_fallible_subquery(condition: &Expr) -> bool {
 fn locks_rows(rel: &Rel) -> bool {
     let mut found = false;
     rel.walk_with_subplans(&mut |part| found |= matches!(part.node, Node::Lock(..)));
+    found
+}
+
+fn reads_shared_cte(rel: &Rel) -> bool {
+    let mut found = false;
+    rel.walk_with_subplans(&mut |part| found |= matches!(&part.node, Node::Cte(cte, _) if cte.query().is_none()));
     found
 }
 

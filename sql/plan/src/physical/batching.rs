@@ -158,7 +158,9 @@ pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Su
     let own = match &plan.node {
         PhysicalNode::Cte { cte, .. } if cte.traits.has(Traits::VOLATILE | Traits::EFFECTS) => Effects::Visible,
         _ if traits.has(Traits::VOLATILE | Traits::EFFECTS) => Effects::Visible,
-        PhysicalNode::Lock { .. } | PhysicalNode::Step { .. } => Effects::BeyondLimit,
+        PhysicalNode::Lock { .. } | PhysicalNode::SharedCte { .. } | PhysicalNode::Supplied { .. } => {
+            Effects::BeyondLimit
+        }
         _ => Effects::None,
     };
     inputs.into_iter().fold(own, Effects::max)

@@ -77,6 +77,7 @@ impl<'a> Estimator<'a> {
                 calls.iter().map(|(_, call)| rows_of_call(call)).fold(0.0, f64::max)
             }
             PhysicalNode::Cte { cte, .. } => cte.root.rows,
+            PhysicalNode::SharedCte { rows, .. } => rows.unwrap_or(UNKNOWN_ROWS),
             PhysicalNode::Filter { conditions } => self.filtered_rows(&plan.inputs[0], conditions),
             PhysicalNode::Probe(probe) if probe.is_indexed => input(1),
             PhysicalNode::Probe(probe) => input(0) * self.analyzed.equalities(probe.keys.iter().zip(&probe.values)),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_bind::tree::{
-    Aggregate, ColumnId, Columns, Expr, JoinKind, LockedTable, Op, SetKind, SortKey, StepSource, Traits, UserAggregate,
+    Aggregate, ColumnId, Columns, Expr, JoinKind, LockedTable, Op, SetKind, SortKey, Supplier, Traits, UserAggregate,
     Window, WindowCall, WindowFunction,
 };
 use sql_catalog::pg_catalog::SystemTable;
@@ -145,10 +145,21 @@ pub enum PhysicalNode {
         /// The output columns.
         columns: Vec<ColumnId>,
     },
-    /// Reads rows that are computed outside the plan.
-    Step {
+    /// Reads a WITH item that all parts of a writing statement share, on whichever threads they run.
+    SharedCte {
+        /// Its position in the statement's [`query::QueryPlan::ctes`].
+        position: usize,
+        /// Its name in the statement.
+        name: String,
+        /// The output columns.
+        columns: Vec<ColumnId>,
+        /// Its estimated number of rows, if known.
+        rows: Option<f64>,
+    },
+    /// Reads rows from outside the statement, such as a transition table.
+    Supplied {
         /// Their producer.
-        source: StepSource,
+        source: Supplier,
         /// Their name in the statement.
         name: String,
         /// The output columns.
@@ -288,7 +299,8 @@ impl PhysicalNode {
             PhysicalNode::System { table, first } => to.extend(*first..first + table.columns.len()),
             PhysicalNode::Values { columns: ids, .. }
             | PhysicalNode::Cte { columns: ids, .. }
-            | PhysicalNode::Step { columns: ids, .. }
+            | PhysicalNode::SharedCte { columns: ids, .. }
+            | PhysicalNode::Supplied { columns: ids, .. }
             | PhysicalNode::WorkTable { columns: ids, .. } => to.extend(ids.iter().copied()),
             PhysicalNode::Functions { calls: list, ordinality: number } => {
                 to.extend(list.iter().map(|(id, _)| *id).chain(*number))

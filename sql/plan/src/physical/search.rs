@@ -180,8 +180,8 @@ impl<'a> Search<'a> {
             LogicalNode::System { table, first } => PhysicalNode::System { table, first },
             LogicalNode::Values { columns, rows } => PhysicalNode::Values { columns, rows },
             LogicalNode::Functions { calls, ordinality } => PhysicalNode::Functions { calls, ordinality },
-            LogicalNode::Cte { cte, columns } => PhysicalNode::Cte { cte: self.planner.cte(&cte), columns },
-            LogicalNode::Step { source, name, columns } => PhysicalNode::Step { source, name, columns },
+            LogicalNode::Cte { cte, columns } => self.planner.cte_reader(&cte, columns),
+            LogicalNode::Supplied { source, name, columns } => PhysicalNode::Supplied { source, name, columns },
             LogicalNode::WorkTable { round, columns } => PhysicalNode::WorkTable { round, columns },
             _ => unreachable!("tables and operators with inputs have their own planners"),
         }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use sql_bind::ColumnInfo;
-use sql_bind::dml::RowExprs;
+use sql_bind::dml::{BoundQuery, RowExprs};
 use sql_bind::tree::{ColumnId, Expr, Rel};
 
-use crate::physical::{PhysicalNode, PhysicalPlan, Projection, QueryPlan};
+use crate::physical::{PhysicalNode, PhysicalPlan, Projection, QueryPlan, Usage};
 
 impl Projection {
     /// Computes `outputs` of rows whose values are the columns `inputs`, among a statement's `columns`.
@@ -27,7 +27,7 @@ pub(super) fn project(leaf: PhysicalNode, rows: f64, exprs: RowExprs) -> QueryPl
     let (computed, mut all): (Vec<_>, Vec<_>) = computed.into_iter().unzip();
     all.extend(outputs);
 
-    let mut plan = unshared(QueryPlan::new(Rel::default(), all, columns));
+    let mut plan = QueryPlan::plan(BoundQuery { rel: Rel::default(), outputs: all, columns }, Usage::default(), &[]);
     assert!(matches!(plan.root.node, PhysicalNode::Unit), "expressions over one row need no operators");
     plan.root = PhysicalPlan { node: leaf, columns: inputs, rows, ..plan.root };
 
@@ -36,8 +36,4 @@ pub(super) fn project(leaf: PhysicalNode, rows: f64, exprs: RowExprs) -> QueryPl
         plan.root = PhysicalPlan { rows, ..plan.root.then(PhysicalNode::Map { values }) };
     }
     plan
-}
-
-pub(super) fn unshared(plan: Arc<QueryPlan>) -> QueryPlan {
-    Arc::into_inner(plan).expect("a new plan is not shared")
 }

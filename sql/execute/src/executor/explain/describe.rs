@@ -17,7 +17,7 @@ impl Printer<'_, '_> {
             PhysicalNode::Mutation(mutation) => return self.describe_mutation(rel, mutation),
             PhysicalNode::System { table, .. } => PlanNode::new("Seq Scan").on(table.name),
             PhysicalNode::Cte { cte, .. } => cte_scan(&cte.name),
-            PhysicalNode::Step { name, .. } => cte_scan(name),
+            PhysicalNode::SharedCte { name, .. } | PhysicalNode::Supplied { name, .. } => cte_scan(name),
             PhysicalNode::Lock { .. } if crate::executor::demand::is_recheck(rel) => PlanNode::new("Recheck Rows"),
             PhysicalNode::Lock { .. } => PlanNode::new("LockRows"),
             PhysicalNode::Unit | PhysicalNode::Filter { .. } | PhysicalNode::Map { .. } => PlanNode::new("Result"),

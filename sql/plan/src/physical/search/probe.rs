@@ -200,8 +200,9 @@ fn unfiltered(mut group: &Group) -> &Group {
 /// Whether these are the rows of a recursive query, which a limit may end before a hash table could be complete.
 pub(super) fn may_be_endless(group: &Group) -> bool {
     let LogicalNode::Cte { cte, .. } = &unfiltered(group).node else { return false };
+    let Some(query) = cte.query() else { return false };
     let mut is_recursive = false;
-    cte.rel.walk(&mut |part| {
+    query.walk(&mut |part| {
         is_recursive |= matches!(&part.node, Node::SetOperation(set) if matches!(set.kind, SetKind::Recursive(_)));
     });
     is_recursive && !cte.traits.has(Traits::VOLATILE | Traits::EFFECTS)

@@ -63,8 +63,11 @@ impl<'a> Analyzed<'a> {
 
     fn add_cte(&mut self, cte: &'a Cte, columns: &[ColumnId], traced: &mut BTreeSet<usize>) {
         let mut nodes = Vec::new();
-        if traced.len() < TRACED_CTES_MAX && traced.insert(cte.id) {
-            cte.rel.walk(&mut |rel| nodes.push(&rel.node));
+        if traced.len() < TRACED_CTES_MAX
+            && traced.insert(cte.id)
+            && let Some(query) = cte.query()
+        {
+            query.walk(&mut |rel| nodes.push(&rel.node));
         }
         for node in nodes.into_iter().rev() {
             match node {
