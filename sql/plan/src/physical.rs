@@ -55,7 +55,7 @@ pub(crate) struct Usage {
     pub needs_one_row: bool,
     /// Its statement locks and changes the rows.
     pub locks_rows: bool,
-    /// So many leading outputs identify the rows of an UPDATE or DELETE without FROM, which joins must not reorder.
+    /// So many leading outputs identify the rows of an UPDATE or DELETE, which semi joins must not reorder.
     pub target_key_width: usize,
 }
 
@@ -143,7 +143,7 @@ impl Planner {
         let wanted = Vec::from_iter(usage.needs_one_row.then(|| row_count(1)));
         let search = Search::new(self, memo, outputs, usage);
         let root = search.plan(memo, Required { wanted, ..Required::default() }).plan;
-        let mut root = target_order::restore(&search, root, &outputs[..usage.target_key_width]);
+        let mut root = target_order::restore(&search, memo, root, &outputs[..usage.target_key_width]);
 
         postpone::postpone_columns(&mut root, outputs);
         prune::prune_columns(&mut root, outputs);

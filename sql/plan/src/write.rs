@@ -64,8 +64,7 @@ fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite, c
     let returning_has_effects = returning.as_ref().is_some_and(RowExprs::has_side_effects);
     let values = if returning_has_effects { None } else { target::take_values(&action, &mut source) };
 
-    let usage = target::usage(&action, &source);
-    let mut input = QueryPlan::plan(source, usage, ctes);
+    let mut input = QueryPlan::plan(source, target::usage(&action), ctes);
 
     let is_row_by_row = returning_has_effects || batching::is_order_sensitive(&action, &input);
     if is_row_by_row && (input.traits.has(Traits::EFFECTS) || batching::returns_setting(&input)) {

@@ -13,6 +13,10 @@ const SCHEMA: &str = "
     CREATE SEQUENCE turns;
     CREATE VIEW moved AS SELECT * FROM stock WHERE n < (SELECT max(stock) FROM moves) WITH CHECK OPTION;
     INSERT INTO stock SELECT g, g FROM generate_series(1, 1500) g;
+    CREATE TABLE parted (LIKE stock INCLUDING ALL) PARTITION BY RANGE (id);
+    CREATE TABLE high PARTITION OF parted FOR VALUES FROM (25) TO (MAXVALUE);
+    CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (25);
+    INSERT INTO parted SELECT * FROM stock WHERE id < 500;
     INSERT INTO moves VALUES (1, 30), (2, 10), (3, 20), (4, 10)";
 
 /// A statement, parts of its analyzed plan, and the most rows that it may read.
@@ -96,6 +100,11 @@ async fn rows_change_once_in_key_order(client: &mut Session, condition: &str) {
         ok(client, "SELECT setval('turns', 1, false)").await;
         let update = format!("UPDATE stock SET n = nextval('turns') WHERE {condition} {rest} RETURNING id, n");
         assert_eq!(numbers(client, &update).await, expected, "{update}");
+    }
+
+    for write in ["UPDATE parted SET n = 0", "UPDATE stock SET n = x FROM (VALUES (0)) v (x)"] {
+        let write = format!("{write} WHERE {condition} RETURNING id");
+        assert_eq!(numbers(client, &write).await, [10, 20, 30], "{write}");
     }
 }
 

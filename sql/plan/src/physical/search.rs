@@ -97,7 +97,7 @@ impl<'a> Search<'a> {
         self.used.get_or_init(collect).as_ref()
     }
 
-    fn map(&self, plan: PhysicalPlan, values: Vec<(ColumnId, Expr)>) -> PhysicalPlan {
+    pub fn map(&self, plan: PhysicalPlan, values: Vec<(ColumnId, Expr)>) -> PhysicalPlan {
         if values.is_empty() { plan } else { self.build(PhysicalNode::Map { values }, vec![plan]) }
     }
 

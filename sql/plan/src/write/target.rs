@@ -2,20 +2,17 @@
 
 use shortcuts::Shortcut;
 use sql_bind::dml::{BoundAction, BoundChange, BoundQuery, RowExprs};
-use sql_bind::tree::{Comparison, Expr, Node, Op, Traits};
+use sql_bind::tree::{Comparison, Expr, Op, Traits};
 use sql_types::PgType;
 
 use super::batching::reads_setting;
 use crate::physical::{Equal, Path, PhysicalPlan, Scan, ScanLocking, TargetScan, Usage};
 
 /// How a mutation uses the rows of its source.
-pub(super) fn usage(action: &BoundAction, source: &BoundQuery) -> Usage {
-    let mut has_from = false;
-    source.rel.walk(&mut |part| has_from |= matches!(part.node, Node::Join(..)));
-
+pub(super) fn usage(action: &BoundAction) -> Usage {
     let target_key_width = match action {
         BoundAction::Insert { .. } => return Usage::default(),
-        BoundAction::Change { change, .. } if !has_from && !change.rules.table.is_plain_view() => {
+        BoundAction::Change { change, .. } if !change.rules.table.is_plain_view() => {
             let hierarchy = change.rules.hierarchy.as_ref();
             hierarchy.map_or(change.rules.table.primary_positions.len(), |hierarchy| hierarchy.locator_types.len())
         }
