@@ -19,6 +19,7 @@ mod expr;
 mod implication;
 mod integers;
 mod key_tests;
+mod lookahead;
 mod pruning;
 mod rel;
 mod subplans;
@@ -27,6 +28,7 @@ pub use constraints::{Constraints, DomainCheck};
 pub use effect::{Advisory, AdvisoryScope, Effect};
 pub use eval::{EvalContext, Step};
 pub use expr::{Comparison, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits};
+pub use lookahead::Lookahead;
 pub use pruning::{KeyTest, Membership, PartitionLevel};
 pub use rel::{
     Aggregate, AggregateCall, Cte, CteBody, Frame, FrameBound, FrameUnits, JoinKind, LockPhase, LockWait, LockedTable,

@@ -24,6 +24,9 @@ const QUERIES: &[(&str, u64)] = &[
     ("SELECT DISTINCT day FROM o LIMIT 3", 20),
     ("SELECT id, sum(amount) OVER (PARTITION BY day) FROM o ORDER BY day LIMIT 3", 10),
     ("SELECT * FROM (SELECT day FROM o EXCEPT SELECT id FROM c) s WHERE day = 7", 10),
+    ("SELECT id, sum(amount) OVER (ORDER BY day) FROM o ORDER BY day LIMIT 3", 10),
+    ("SELECT * FROM o ORDER BY day LIMIT (SELECT 3)", 10),
+    ("SELECT * FROM o WHERE day > 3 ORDER BY day DESC NULLS LAST LIMIT 3", 10),
     ("SELECT * FROM r ORDER BY id DESC LIMIT 1", 1),
 ];
 

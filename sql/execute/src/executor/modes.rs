@@ -11,9 +11,9 @@ use sql_plan::QueryPlan;
 use sql_plan::modes::Resolved;
 use sql_plan::physical::{BatchForm, NodeId, PhysicalNode, PhysicalPlan};
 
+use super::Execution;
 use super::demand::{Demand, may_stop_early};
 use super::flow::Placement;
-use super::{Execution, window};
 use crate::Running;
 
 /// How an operator runs.
@@ -53,7 +53,7 @@ impl<'p> ResolvedModes<'p> {
 
     /// Whether an operator is a window that must not read all its input.
     pub fn is_streamed(&self, rel: &PhysicalPlan) -> bool {
-        matches!(&rel.node, PhysicalNode::Window(calls) if window::lookahead_rows(calls).is_some())
+        matches!(&rel.node, PhysicalNode::Window(calls) if calls.lookahead().is_some())
             && !self.conditions.holds(rel.modes.is_drained)
             && !matches!(rel.inputs[0].node, PhysicalNode::Sort { .. })
     }

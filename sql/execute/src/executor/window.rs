@@ -5,8 +5,7 @@ mod evaluator;
 pub(super) use evaluator::Evaluator;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{Expr, FrameBound, FrameUnits, Window, WindowCall, WindowFunction};
-use sql_parser::FrameExclusion;
+use sql_bind::tree::{Lookahead, Window};
 use sql_plan::physical::PhysicalPlan;
 
 use super::buffer::{RowBuffer, load, packed, put_key, put_sort_key};
@@ -17,29 +16,20 @@ pub(super) async fn open<'p>(rel: &'p PhysicalPlan, window: &'p Window, run: &mu
     let evaluator = Evaluator::new(window, run).await?;
     let mut input = Cursor::below(rel);
     let ahead = input.next(run).await?.then(|| packed(run.values(&input.rel.columns)));
-    let lookahead = lookahead_rows(window).unwrap_or(usize::MAX);
+    let lookahead = window.lookahead().unwrap_or(Lookahead { rows: usize::MAX, needs_peers: true });
     let (rows, partition, key, previous_key) = Default::default();
-    Ok(Box::new(Windows { window, input, ahead, rows, evaluator, lookahead, partition, key, previous_key }))
-}
-
-/// How many following rows the results of a row depend on, if that has a constant bound.
-pub(super) fn lookahead_rows(window: &Window) -> Option<usize> {
-    window.calls.iter().try_fold(0, |most: usize, (_, call)| Some(most.max(lookahead_of_call(call)?.max(0) as usize)))
-}
-
-fn lookahead_of_call(call: &WindowCall) -> Option<i64> {
-    let constant = |offset: &Expr| offset.as_const()?.as_i64();
-    let shift = || call.args.get(1).map_or(Some(1), constant);
-    match (&call.function, &call.frame.bounds[1]) {
-        (WindowFunction::RowNumber | WindowFunction::Rank | WindowFunction::DenseRank, _) => Some(0),
-        (WindowFunction::PercentRank | WindowFunction::CumeDist | WindowFunction::Ntile, _) => None,
-        (WindowFunction::Lag, _) => shift()?.checked_neg(),
-        (WindowFunction::Lead, _) => shift(),
-        _ if call.frame.units != FrameUnits::Rows || call.frame.exclusion != FrameExclusion::NoOthers => None,
-        (_, (FrameBound::Preceding | FrameBound::Current, _)) => Some(0),
-        (_, (FrameBound::Following, Some(offset))) => constant(offset),
-        _ => None,
-    }
+    Ok(Box::new(Windows {
+        window,
+        input,
+        ahead,
+        rows,
+        evaluator,
+        lookahead,
+        last_peers: 0,
+        partition,
+        key,
+        previous_key,
+    }))
 }
 
 struct Windows<'p> {
@@ -49,7 +39,9 @@ struct Windows<'p> {
     ahead: Option<Vec<u8>>,
     rows: RowBuffer,
     evaluator: Evaluator<'p>,
-    lookahead: usize,
+    lookahead: Lookahead,
+    /// The position of the first row that sorts equal to the last one read.
+    last_peers: usize,
     /// The key of the current partition, until all its rows are read.
     partition: Option<Vec<u8>>,
     /// The partition and sort keys of the last two rows.
@@ -60,7 +52,9 @@ struct Windows<'p> {
 impl<'p> Windows<'p> {
     /// The position of the next row, if its results can be computed.
     fn ready(&self) -> Option<usize> {
-        self.evaluator.position().filter(|at| self.partition.is_none() || self.rows.len() - at > self.lookahead)
+        let Lookahead { rows, needs_peers } = self.lookahead;
+        let has_read_enough = |at: usize| self.rows.len() - at > rows && (!needs_peers || at < self.last_peers);
+        self.evaluator.position().filter(|at| self.partition.is_none() || has_read_enough(*at))
     }
 
     fn load_ready_row(&self, run: &mut Execution<'p>) -> Result<bool> {
@@ -81,15 +75,19 @@ impl<'p> Windows<'p> {
         }
 
         put_sort_key(&mut self.key, &self.window.order, &run.row)?;
+        let is_peer = self.key == self.previous_key;
+        if !is_peer || self.rows.len() == 0 {
+            self.last_peers = self.rows.len();
+        }
         run.keep(ids, &mut self.rows)?;
-        self.evaluator.add_row(self.key == self.previous_key, run).await
+        self.evaluator.add_row(is_peer, run).await
     }
 }
 
 impl<'p> Operator<'p> for Windows<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            if self.partition.is_some() && self.lookahead > 0 {
+            if self.partition.is_some() && self.lookahead.rows > 0 {
                 // The input must find its columns as it left them.
                 self.rows.load(self.rows.len() - 1, &self.input.rel.columns, &mut run.row)?;
             }

@@ -123,8 +123,11 @@ pub(super) fn provided_by_index(scan: &Scan, path: &Path, reverse: bool, order: 
         collator_for(scan, part, key)
             .is_some_and(|wanted| part.collation.equality().is_none_or(|own| Some(own) == wanted))
     };
+    // Every bound excludes NULL.
+    let bounded = index.columns.get(path.equal.len()).filter(|_| !path.bounds.is_empty()).map(|part| part.column_id);
     let follows = |part: &IndexColumn, key: &OrderKey| {
-        let has_nulls = table.column_by_id(part.column_id).is_none_or(|column| column.nullable);
+        let has_nulls =
+            bounded != Some(part.column_id) && table.column_by_id(part.column_id).is_none_or(|column| column.nullable);
         collator_for(scan, part, key)
             .is_some_and(|wanted| wanted == part.collation.collator || mutation::is(Mutant::SortCollation))
             && (part.descending != reverse) == key.descending

@@ -6,7 +6,7 @@ use sql_types::{Datum, PgType};
 use super::plan::PhysicalPlan;
 
 /// The rows that a LIMIT is assumed to return if it is not a constant.
-const UNKNOWN_LIMIT_ROWS: f64 = 100.0;
+pub(crate) const UNKNOWN_LIMIT_ROWS: f64 = 100.0;
 
 /// A request for the rows of a logical operator.
 #[derive(Clone, Debug, Default)]

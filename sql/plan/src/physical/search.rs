@@ -21,7 +21,7 @@ mod union;
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
-use sql_bind::tree::{ColumnId, Columns, Expr, FrameBound, FrameUnits, Op, SetKind, Traits, Window, WindowFunction};
+use sql_bind::tree::{ColumnId, Columns, Expr, Op, SetKind, Traits};
 use sql_error::checkpoint;
 use sql_error::stack::level;
 
@@ -152,7 +152,7 @@ impl<'a> Search<'a> {
                 self.above(PhysicalNode::Map { values: values.clone() }, group, required)
             }
             LogicalNode::Window(window) => {
-                required.wanted.retain(|_| returns_rows_early(window));
+                required.wanted.retain(|_| !window.partition.is_empty() || window.lookahead().is_some());
                 self.above(PhysicalNode::Window(window.clone()), group, keeping_order(group, required))
             }
             LogicalNode::Unique { keys } => {
@@ -223,15 +223,4 @@ fn take_for_inputs(group: &Group, conditions: &mut Vec<Expr>, is_lookup: bool) -
 fn keeping_order(group: &Group, mut required: Required) -> Required {
     required.order.retain(|_| group.is_sorted());
     Required { is_unordered: false, ..required }
-}
-
-/// Whether a window returns its first rows before it has read all its input.
-fn returns_rows_early(window: &Window) -> bool {
-    use WindowFunction::{CumeDist, DenseRank, Lag, Lead, Ntile, PercentRank, Rank, RowNumber};
-    !window.partition.is_empty()
-        || window.calls.iter().all(|(_, call)| match call.function {
-            RowNumber | Rank | DenseRank | Lag | Lead => true,
-            PercentRank | CumeDist | Ntile => false,
-            _ => call.frame.units == FrameUnits::Rows && call.frame.bounds[1].0 != FrameBound::Last,
-        })
 }

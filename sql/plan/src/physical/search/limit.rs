@@ -19,7 +19,7 @@ use crate::logical::conditions::rename;
 use crate::physical::index_only::covering_index;
 use crate::physical::memo::Group;
 use crate::physical::plan::{PhysicalNode, PhysicalPlan};
-use crate::physical::properties::{Planned, Required, row_count};
+use crate::physical::properties::{Planned, Required, UNKNOWN_LIMIT_ROWS, row_count};
 use crate::physical::scan::{Access, Equal, Path, Scan};
 
 /// A lookup costs more than a fetch within a scan, so a larger constant limit does not fetch late.
@@ -34,7 +34,11 @@ pub(super) fn plan(
 ) -> Planned {
     let is_known = counts.iter().all(is_known_before);
     let is_exact = is_known && ties.is_empty();
-    let wanted = if is_known { counts.to_vec() } else { Vec::new() };
+    let wanted = match counts[0].as_const() {
+        _ if is_known => counts.to_vec(),
+        Some(Datum::Null) => Vec::new(),
+        _ => vec![row_count(UNKNOWN_LIMIT_ROWS as i64)],
+    };
     let Planned { mut plan, sorted } =
         search.plan(input, Required { order: required.order, wanted, ..Required::default() });
 
