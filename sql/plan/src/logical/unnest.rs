@@ -6,8 +6,8 @@
 //!   x NOT IN (SELECT y FROM r WHERE r.k = l.k)  ─▶  l ANTI JOIN r ON r.k = l.k AND (y = x) IS NOT FALSE
 //! ```
 //!
-//! The right side of such a join is independent of the left, so it may be read first, and whole. It therefore has nothing that
-//! may fail for a row: those conditions move into the join, behind the equalities that select their rows.
+//! The right side of such a join is independent of the left, so it may be read first, and whole. The conditions of a
+//! correlated subquery that may fail for a row therefore move into the join, behind the equalities that select their rows.
 //!
 //! A subquery stays an expression if that is impossible, if the join would have no equality, or if it locks rows or is volatile.
 //!
@@ -28,6 +28,9 @@ use super::nulls::is_never_null;
 
 /// Further subqueries of a condition stay expressions, which take less time to plan.
 const JOINS_MAX: usize = 32;
+
+/// An uncorrelated subquery that may fail is joined only to larger tables, where testing row by row is too slow.
+const LAZY_ROWS_MAX: u64 = 10_000;
 
 /// Unnests the subqueries of a statement.
 pub(super) struct Unnesting<'a> {
@@ -133,7 +136,13 @@ impl Unnesting<'_> {
         let columns = left.defined();
         let mut right = self.matching_rows(&test, left);
         let mut on = Vec::new();
-        pull_up(&mut right, &columns, &mut on);
+        match &mut right.node {
+            Node::Filter(comparisons) if outer.is_empty() && !test.values.is_empty() => {
+                on = std::mem::take(comparisons);
+                right = right.inputs.remove(0);
+            }
+            _ => pull_up(&mut right, &columns, &mut on),
+        }
         on.sort_by_cached_key(may_fail);
 
         let own = right.defined();
@@ -144,12 +153,17 @@ impl Unnesting<'_> {
             matches!((&condition.op, &condition.args[..]), (Op::Compare(Comparison::Equal), [one, other] | [other, one])
                 if is_over(one, &own, &columns) && is_over(other, &columns, &own))
         });
-        // An uncorrelated subquery that stays an expression applies its own conditions first, whether or not they may fail.
-        let is_better = has_key && !(outer.is_empty() && on.iter().any(may_fail));
-        let is_safe = || !right.outer().iter().any(|id| columns.contains(id)) && !may_fail_for_a_row(&right, &on);
+        let is_safe = if outer.is_empty() {
+            // As an expression it computes all its rows too, unless no row reaches it.
+            let is_large = |scan: &Scan| scan.statistics.as_ref().is_some_and(|table| table.rows > LAZY_ROWS_MAX);
+            let is_eager = !traits.has(Traits::EFFECTS) && any_scan(std::slice::from_ref(left), is_large);
+            !on.iter().any(may_fail) && (is_eager || !may_fail_for_a_row(&right, &on))
+        } else {
+            !right.outer().iter().any(|id| columns.contains(id)) && !may_fail_for_a_row(&right, &on)
+        };
 
         let kind = if test.is_negated { JoinKind::Anti } else { JoinKind::Semi };
-        Shortcut::SubqueryUnnesting.reached_if(is_better && is_safe()).then_some((kind, right, on))
+        Shortcut::SubqueryUnnesting.reached_if(has_key && is_safe).then_some((kind, right, on))
     }
 
     /// A query that has a row if a plain test is true, or a negated one is not, for a row of `left`.
@@ -162,7 +176,8 @@ impl Unnesting<'_> {
         let mut selected = Vec::from_iter(subquery.columns.iter().map(|id| Expr::column(*id, self.context.ty(*id))));
         if let Node::Map(list) = &rel.node
             && !list.iter().any(|(_, value)| value.uses(|id| list.iter().any(|(own, _)| *own == id)))
-            && (list.iter().all(|(_, value)| !may_fail(value)) || is_one_source(&rel.inputs[0]))
+            && (list.iter().all(|(_, value)| !may_fail(value))
+                || (!subquery.outer.is_empty() && is_one_source(&rel.inputs[0])))
         {
             for column in &mut selected {
                 if let Some((_, value)) = list.iter().find(|(id, _)| column.as_column() == Some(*id)) {

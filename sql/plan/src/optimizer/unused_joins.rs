@@ -38,20 +38,29 @@ impl OptimizerRule for RemoveUnusedJoins {
 impl RemoveUnusedJoins {
     /// `used` has the columns that the operators visited so far read. These include all operators above `plan`.
     fn visit(&self, plan: LogicalPlan, used: &mut Columns) -> Result<Transformed<LogicalPlan>> {
-        let simpler = match &plan {
-            LogicalPlan::Filter(filter) if is_unused_left_join(&filter.input, used)? => {
-                self.anti_join(&filter.predicate, &filter.input)?
-            }
-            _ if is_unused_left_join(&plan, used)? => self.left_side(&plan)?,
-            _ => None,
-        };
-        let plan = match simpler {
-            Some(rows) => Transformed::yes(self.padded(rows, plan.schema())?),
-            None => Transformed::no(plan),
-        };
+        let schema = plan.schema().clone();
+        let mut plan = Transformed::no(plan);
+        // A chain of joins is padded once, because DataFusion is slow to merge many wide projections.
+        while let Some(rows) = self.simpler(&plan.data, used)? {
+            plan = Transformed::yes(rows);
+        }
+        if plan.transformed {
+            plan.data = self.padded(plan.data, &schema)?;
+        }
 
         add_used(&plan.data, used)?;
         plan.transform_data(|plan| plan.map_children(|input| level(|| self.visit(input, used))))
+    }
+
+    /// A plan with the same `used` columns, without the left join at the top of `plan`.
+    fn simpler(&self, plan: &LogicalPlan, used: &Columns) -> Result<Option<LogicalPlan>> {
+        match plan {
+            LogicalPlan::Filter(filter) if is_unused_left_join(&filter.input, used)? => {
+                self.anti_join(&filter.predicate, &filter.input)
+            }
+            _ if is_unused_left_join(plan, used)? => self.left_side(plan),
+            _ => Ok(None),
+        }
     }
 
     /// The left side of a join that returns each of its rows once.
