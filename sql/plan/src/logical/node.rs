@@ -104,38 +104,29 @@ impl From<Node> for LogicalNode {
     }
 }
 
-/// Visits the expressions of a node, by shared or by mutable reference.
-macro_rules! each_expr {
-    ($node:expr, $visit:ident, $iter:ident) => {
-        match $node {
-            LogicalNode::Values { rows, .. } => rows.$iter().flatten().for_each($visit),
-            LogicalNode::Functions { calls: list, .. } | LogicalNode::Map { values: list } => {
-                list.$iter().for_each(|(_, expr)| $visit(expr))
-            }
-            LogicalNode::Filter { conditions: list }
-            | LogicalNode::Join { on: list, .. }
-            | LogicalNode::Limit { counts: list, .. } => list.$iter().for_each($visit),
-            LogicalNode::Aggregate(aggregate) => aggregate
-                .calls
-                .$iter()
-                .flat_map(|(_, call)| call.args.$iter().chain(call.filter.$iter()))
-                .for_each($visit),
-            LogicalNode::Window(window) => {
-                for (_, call) in window.calls.$iter() {
-                    let offsets = call.frame.bounds.$iter().flat_map(|(_, offset)| offset);
-                    call.args.$iter().chain(call.filter.$iter()).chain(offsets).for_each(&mut $visit);
-                }
-            }
-            _ => {}
-        }
-    };
-}
-
 impl LogicalNode {
     /// Visits its expressions, but not their arguments.
     pub fn for_each_expr<'a>(&'a self, mut visit: impl FnMut(&'a Expr)) {
         self.user_aggregates().into_iter().flat_map(|aggregate| aggregate.exprs()).for_each(&mut visit);
-        each_expr!(self, visit, iter);
+        match self {
+            LogicalNode::Values { rows, .. } => rows.iter().flatten().for_each(visit),
+            LogicalNode::Functions { calls: list, .. } | LogicalNode::Map { values: list } => {
+                list.iter().for_each(|(_, expr)| visit(expr))
+            }
+            LogicalNode::Filter { conditions: list }
+            | LogicalNode::Join { on: list, .. }
+            | LogicalNode::Limit { counts: list, .. } => list.iter().for_each(visit),
+            LogicalNode::Aggregate(aggregate) => {
+                aggregate.calls.iter().flat_map(|(_, call)| call.args.iter().chain(call.filter.iter())).for_each(visit)
+            }
+            LogicalNode::Window(window) => {
+                for (_, call) in window.calls.iter() {
+                    let offsets = call.frame.bounds.iter().flat_map(|(_, offset)| offset);
+                    call.args.iter().chain(call.filter.iter()).chain(offsets).for_each(&mut visit);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// The user-defined aggregates that it computes.
@@ -149,12 +140,6 @@ impl LogicalNode {
             LogicalNode::Window(window) => window.calls.iter().filter_map(|(_, call)| of_window(call)).collect(),
             _ => Vec::new(),
         }
-    }
-
-    /// Visits its expressions, except those that define a user's aggregate.
-    #[allow(dead_code, reason = "for the physical planner")]
-    pub fn for_each_expr_mut(&mut self, mut visit: impl FnMut(&mut Expr)) {
-        each_expr!(self, visit, iter_mut);
     }
 
     /// Adds the columns that it defines.
