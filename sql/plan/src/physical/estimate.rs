@@ -9,7 +9,7 @@ use sql_bind::tree::{Aggregate, ColumnId, Comparison, Expr, JoinKind, Op, SetKin
 
 use super::memo::Group;
 use super::plan::{PhysicalNode, PhysicalPlan};
-use super::scan::{Path, Scan};
+use super::scan::{Bound, Path, Scan};
 use selectivity::{Analyzed, EQUAL, OTHER};
 
 /// The rows of a table without statistics, and how many of them have one value in an indexed column.
@@ -159,7 +159,7 @@ fn guess_rows(scan: &Scan, path: &Path) -> f64 {
         1 if path.index.is_none() && !scan.access.is_lookup() => UNKNOWN_ROWS,
         _ => INDEXED_ROWS,
     };
-    rows * OTHER.powi(path.bounds.len() as i32)
+    rows * OTHER.powi(path.bounds.iter().filter(|bound| !matches!(bound, Bound::NotNull)).count() as i32)
 }
 
 /// The rows that a filtered system table builds, if a condition equates one of its lookup columns with such a value.

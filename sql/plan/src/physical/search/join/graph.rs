@@ -147,6 +147,14 @@ impl<'a> Graph<'a> {
             let tests = self.items.iter().enumerate().filter(|(_, earlier)| earlier.is_test());
             tests.for_each(|(position, _)| item.needs |= 1 << position);
         }
+
+        // The ON clause may guard the conditions that were pushed out of it.
+        while let LogicalNode::Filter { conditions } = &item.group.node
+            && !conditions.iter().any(Expr::is_volatile)
+        {
+            item.on.splice(..0, conjuncts(conditions.clone()).1);
+            item.group = &item.group.inputs[0];
+        }
         self.owners.extend(group.defined().iter().map(|id| (*id, self.items.len())));
         self.items.push(item);
     }
@@ -200,9 +208,7 @@ impl<'a> Graph<'a> {
         }
 
         // A comparison with an enclosing query's column stays with the item's own conditions if it may guard one of them.
-        let filter = if let LogicalNode::Filter { conditions } = &group.node { &conditions[..] } else { &[] };
-        let needs_guards =
-            on.iter().chain(filter).any(|condition| !group.is_correlated(condition) && may_fail(condition));
+        let needs_guards = on.iter().any(|condition| !group.is_correlated(condition) && may_fail(condition));
         let is_foreign = |id: ColumnId| self.owners.get(&id).map_or(!needs_guards, |owner| *owner != position);
         let mut local = take(&mut on, |condition| is_dependent || !condition.uses(is_foreign));
         put_selection_first(&mut local, group.defined());
