@@ -1,7 +1,6 @@
 //! EXPLAIN: a plan in the shape and the words of PostgreSQL's, and what executing it came to.
 //!
-//! `rows` is the planner's estimate, `width` follows from the types, and `cost`
-//! counts a hundredth for each row that an operator and those below it are guessed to give.
+//! `rows` and `cost` are the planner's estimates, and `width` follows from the types.
 
 mod describe;
 mod expression;
@@ -20,7 +19,7 @@ use super::Execution;
 use crate::profile::Statistics;
 use crate::report::{Actual, Constants, Guess, PlanNode, Property};
 
-/// What a row costs in an operator.
+/// The displayed cost of scanning one row, like PostgreSQL's `cpu_tuple_cost`.
 const ROW_COST: f64 = 0.01;
 
 /// The bytes that are guessed for a value whose length varies.
@@ -85,8 +84,8 @@ impl Printer<'_, '_> {
         self.describe_mode(&mut node, top, rel, is_vectorized);
         let at = self.nodes.len();
         self.nodes.push(node);
-        let inputs = self.inputs(rel, depth + 1, is_vectorized, is_within_batches);
-        self.nodes[at].guess = self.guess(top, rel, &inputs);
+        self.inputs(rel, depth + 1, is_vectorized, is_within_batches);
+        self.nodes[at].guess = self.guess(top);
         if let PhysicalNode::Cte { cte, .. } = &rel.node {
             self.subplan(cte.id, format!("CTE {}", cte.name), "InitPlan", &cte.root, depth + 1);
         }
@@ -98,9 +97,8 @@ impl Printer<'_, '_> {
         self.statistics.get(&rel.id).copied()
     }
 
-    /// Adds the inputs of an operator, and returns what is guessed of each.
-    fn inputs(&mut self, rel: &PhysicalPlan, depth: usize, is_vectorized: bool, is_within_batches: bool) -> Vec<Guess> {
-        let mut guesses = Vec::new();
+    /// Adds the inputs of an operator.
+    fn inputs(&mut self, rel: &PhysicalPlan, depth: usize, is_vectorized: bool, is_within_batches: bool) {
         for (place, input) in rel.inputs.iter().enumerate() {
             // Without an index both inputs of a probe read the same.
             if place > 0
@@ -116,36 +114,15 @@ impl Printer<'_, '_> {
                 (_, 0) => "Outer",
                 _ => "Inner",
             };
-            guesses.push(self.nodes[at].guess);
         }
-        guesses
     }
 
-    fn guess(&self, top: &PhysicalPlan, rel: &PhysicalPlan, inputs: &[Guess]) -> Guess {
-        let below = match (&rel.node, inputs) {
-            // What the right side does before its first row, it does once.
-            (PhysicalNode::Join { .. }, [left, right]) => {
-                left.total + right.startup + left.rows * (right.total - right.startup)
-            }
-            (PhysicalNode::Probe(probe), [_, lookup]) if probe.is_indexed => lookup.total,
-            (PhysicalNode::Limit { .. }, [input]) => {
-                input.startup + (input.total - input.startup) * rel.rows / input.rows
-            }
-            _ => inputs.iter().fold(0.0, |sum, input| sum + input.total),
-        };
-        let startup = match &rel.node {
-            PhysicalNode::Probe(probe) if probe.is_indexed => 0.0,
-            PhysicalNode::Sort { .. }
-            | PhysicalNode::Aggregate(_)
-            | PhysicalNode::Probe(_)
-            | PhysicalNode::Lock { .. } => below,
-            _ => inputs.iter().fold(0.0, |sum, input| sum + input.startup),
-        };
+    fn guess(&self, top: &PhysicalPlan) -> Guess {
         let width =
             |id: &ColumnId| usize::try_from(self.run.plan.columns[*id].ty.base.typlen()).unwrap_or(VARYING_WIDTH);
         Guess {
-            startup,
-            total: below + ROW_COST * rel.rows,
+            startup: ROW_COST * top.cost.startup,
+            total: ROW_COST * top.cost.total,
             rows: top.rows,
             width: top.columns.iter().map(width).sum(),
         }
