@@ -93,7 +93,8 @@ impl Builder<'_> {
             return false;
         }
 
-        if graph.may_be_endless || matches!(kind, JoinKind::Semi | JoinKind::Anti) {
+        let is_streamed = graph.keeps_filtered_order || !graph.volatile.is_empty() || !required.wanted.is_empty();
+        if graph.may_be_endless || (is_streamed && matches!(kind, JoinKind::Semi | JoinKind::Anti)) {
             return required.is_unordered;
         }
         self.fraction >= 1.0 || (!probe.is_indexed && inputs[0].rows >= left.rows)

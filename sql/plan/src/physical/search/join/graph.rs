@@ -55,6 +55,8 @@ pub(super) struct Graph<'a> {
     pub is_correlated: bool,
     /// An item is a recursive query.
     pub may_be_endless: bool,
+    /// Its semi and anti joins must read their left rows one by one, and keep their order.
+    pub keeps_filtered_order: bool,
     owners: Owners,
 }
 
@@ -82,7 +84,8 @@ impl<'a> Graph<'a> {
             let group = item.group;
             group.traits.has(Traits::VOLATILE) || (!item.is_test() && (group.is_sorted() || may_be_endless(group)))
         };
-        if !graph.items.iter().any(is_fixed) {
+        graph.keeps_filtered_order = graph.items.iter().any(is_fixed);
+        if !graph.keeps_filtered_order {
             (0..graph.items.len()).for_each(|position| graph.allow_driving(search, position));
         }
         graph
