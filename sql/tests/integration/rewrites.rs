@@ -1,12 +1,12 @@
-//! The rows that logical rewrites save, and the guards that they keep although PostgreSQL does not.
+//! The rows that logical rewrites and the join search save, and the guards that they keep although PostgreSQL does not.
 
 use sql::SqlSettings;
 use sql::types::Datum;
 
 use crate::support::{self, in_runtime, run, session};
 
-/// Its statements create the tables, and its comments limit the rows that queries read.
-const CORPUS: &str = include_str!("../corpus/rewrites.slt");
+/// Their statements create the tables, and their comments limit the rows that queries read.
+const CORPUS: &str = concat!(include_str!("../corpus/rewrites.slt"), include_str!("../corpus/join-search.slt"));
 
 /// Each returns one row, and fails if a condition is tested for a row that an earlier one rejects.
 const GUARDED: &[&str] = &[
