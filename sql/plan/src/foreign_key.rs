@@ -60,7 +60,7 @@ impl ChildSearch {
     }
 }
 
-/// Plans a query that returns each row's foreign key, and whether a join has found its parent. The caller looks the other
+/// Plans a query that returns each row's foreign key, then NULL unless a join has found its parent. The caller looks the other
 /// keys up. It does that for all keys of a partitioned parent, since it can route each to its partition.
 ///
 /// # Errors

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use sql_catalog::{ForeignKeyDescriptor, KeyComparison, Table};
 use sql_functions::{FunctionContext, SORT_KEY, StringOrder};
-use sql_types::{CastContext, Collator, PgType, Type};
+use sql_types::{CastContext, Collator, Datum, PgType, Type};
 
 use super::{Binder, Result};
 use crate::dml::BoundQuery;
@@ -84,14 +84,14 @@ impl ForeignKeyQueries<'_> {
         Ok(BoundQuery { rel: parents.filter(conditions), outputs: Vec::new(), columns: binder.columns })
     }
 
-    /// `SELECT key, parent IS NOT NULL FROM child LEFT JOIN parent`, or `SELECT key, false FROM child` unless it `joins`.
+    /// `SELECT key, parent.key FROM child LEFT JOIN parent`, or `SELECT key, NULL FROM child` unless it `joins`.
     ///
     /// # Errors
     /// As [`Self::children_of_one`].
     pub fn validation(&self, joins: bool) -> Result<BoundQuery> {
         let mut binder = Binder::new(self.context, "", &[]);
         let (mut rel, mut outputs) = scan(&mut binder, self.table, &self.descriptor.columns, true)?;
-        let mut has_parent = Expr::boolean(false);
+        let mut parent = Expr::constant(Datum::Null, PgType::Bool);
 
         if joins {
             let (parents, keys) = scan(&mut binder, self.referenced, &self.descriptor.referenced_columns, true)?;
@@ -102,10 +102,10 @@ impl ForeignKeyQueries<'_> {
                 on.push(self.equality(&binder, place, [cast(key, common), cast(own, common)])?);
             }
             rel = rel.join(JoinKind::Left, parents, on);
-            has_parent = is_not_null(&keys[0]);
+            parent = keys[0].clone();
         }
 
-        outputs.push(has_parent);
+        outputs.push(parent);
         Ok(BoundQuery { rel, outputs, columns: binder.columns })
     }
 

@@ -3,6 +3,7 @@
 //! It stays in its caller's task and reads nothing in the background, so the caller may write once it has dropped it.
 
 use futures::future::BoxFuture;
+use sql_bind::tree::Expr;
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_plan::QueryPlan;
@@ -31,9 +32,14 @@ impl<'p> CheckRows<'p> {
     pub fn next(&mut self, rows_max: usize) -> BoxFuture<'_, Result<Option<Vec<Row>>>> {
         Box::pin(async move {
             let plan = self.run.plan;
+            let columns: Option<Vec<_>> = plan.outputs.iter().map(Expr::as_column).collect();
+
             let (mut rows, mut bytes) = (Vec::new(), 0);
             while rows.len() < rows_max && bytes < PIECE_BYTES && self.cursor.next(&mut self.run).await? {
-                let row = self.run.eval_all(&plan.outputs).await?;
+                let row = match &columns {
+                    Some(columns) => self.run.values(columns).cloned().collect(),
+                    None => self.run.eval_all(&plan.outputs).await?,
+                };
                 bytes += row_bytes(&row);
                 rows.push(row);
             }

@@ -41,12 +41,12 @@ pub async fn verify_foreign_key(
         if let Some(scanned) = scanned {
             scanned.fetch_add(page.len() as u64, Ordering::Relaxed);
         }
-        if page.iter().any(|row| !row.iter().any(Datum::is_null)) {
+        if page.iter().any(|row| !row[..key.positions.len()].iter().any(Datum::is_null)) {
             key.require_for_validation(running)?;
         }
 
         let mut seen = BTreeSet::new();
-        page.retain_mut(|row| row.pop() != Some(Datum::Bool(true)) && seen.insert(packed(row)));
+        page.retain_mut(|row| row.pop().is_none_or(|parent| parent.is_null()) && seen.insert(packed(row)));
         if let Some((_, error)) = key.violations_of(running, page).await?.into_iter().next() {
             return Err(error);
         }
