@@ -74,7 +74,8 @@ fn semi_and_anti_joins_with_repeated_keys_agree_with_rows() {
         for (test, name) in [("EXISTS", "Hash Semi Join"), ("NOT EXISTS", "Hash Anti Join")] {
             // The smaller table is hashed, whichever side it is on.
             for (outer, inner) in [("t", "edge"), ("edge", "t"), ("t", "t")] {
-                for residual in ["true", "i.id > o.id", "i.s = o.s AND i.id <> o.id"] {
+                // The division fails only after a row's first match.
+                for residual in ["true", "i.day > o.day", "i.s = o.s AND i.id <> o.id", "1 / (i.id - 15) < o.k + 2"] {
                     let subquery = format!("SELECT FROM {inner} i WHERE i.k = o.k AND {residual}");
                     let query = format!("SELECT count(*), sum(id) FROM {outer} o WHERE {test} ({subquery})");
                     assert!(explain(session, &query).await.contains(name), "{query}");

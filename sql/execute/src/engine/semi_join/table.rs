@@ -104,13 +104,8 @@ impl Table {
             Vec::from_iter(probe.hashes()?.filter_map(|(row, hash)| Some((row, *self.heads.get(&hash)?))));
 
         let is_matched = flags(batch.num_rows());
-        let test = |pairs: &mut [Vec<u32>; 2]| {
-            let [built, probed] = self.matches(std::mem::take(pairs), &probe)?;
-            let (rows, flags) =
-                if self.returns_build_rows() { (built, &self.is_matched) } else { (probed, &is_matched) };
-            rows.values().iter().for_each(|row| flags[*row as usize].store(true, Relaxed));
-            interrupt::check().map_err(to_datafusion)
-        };
+        let test =
+            |pairs: &mut [Vec<u32>; 2]| self.mark(&std::mem::take(pairs).map(UInt32Array::from), &probe, &is_matched);
 
         let mut pairs = [Vec::new(), Vec::new()];
         let mut round_size = if self.returns_build_rows() { usize::MAX } else { 1 };
@@ -164,9 +159,25 @@ impl Table {
         next
     }
 
+    /// Tests pairs of build and probe rows, and flags the matches on the side whose rows the join returns.
+    fn mark(&self, pairs: &[UInt32Array; 2], probe: &Keyed, probe_flags: &[AtomicBool]) -> Result<()> {
+        let (side, flags) = if self.returns_build_rows() { (0, &self.is_matched[..]) } else { (1, probe_flags) };
+        let test = |pairs| {
+            let found = self.matches(pairs, probe)?;
+            found[side].values().iter().for_each(|row| flags[*row as usize].store(true, Relaxed));
+            Ok(())
+        };
+
+        // An error counts only if it comes before its row's first match.
+        test(pairs.clone()).or_else(|_| {
+            let mut open = (0..pairs[side].len()).filter(|at| !flags[pairs[side].value(*at) as usize].load(Relaxed));
+            open.try_for_each(|at| test(pairs.each_ref().map(|rows| rows.slice(at, 1))))
+        })
+    }
+
     /// The pairs of build and probe rows that have equal keys and satisfy the join's conditions.
-    fn matches(&self, pairs: [Vec<u32>; 2], probe: &Keyed) -> Result<[UInt32Array; 2]> {
-        let mut pairs = pairs.map(UInt32Array::from);
+    fn matches(&self, mut pairs: [UInt32Array; 2], probe: &Keyed) -> Result<[UInt32Array; 2]> {
+        interrupt::check().map_err(to_datafusion)?;
         for (built, probed) in self.build.keys.iter().zip(&probe.keys) {
             pairs = retain(&pairs, &eq(&take(built, &pairs[0], None)?, &take(probed, &pairs[1], None)?)?)?;
         }
