@@ -72,6 +72,7 @@ fn joins_and_aggregates_over_two_nodes_give_what_one_does() {
             "SELECT count(*) FROM u WHERE EXISTS (SELECT FROM t WHERE u.t_id = t.id + 0)",
             "SELECT count(*) FROM t WHERE NOT EXISTS (SELECT FROM u WHERE u.t_id = t.id + 0)",
             "SELECT count(*) FROM u WHERE NOT EXISTS (SELECT FROM t WHERE u.t_id = t.id + 0)",
+            "SELECT t.id FROM t JOIN u ON t.id + 0 = u.t_id AND t.id + u.id = 8",
             // Both sides repeat their keys.
             "SELECT count(*), sum(id) FROM t WHERE EXISTS (SELECT FROM u WHERE u.n = t.n AND u.t_id > t.k)",
             "SELECT count(*), sum(id) FROM u WHERE NOT EXISTS (SELECT FROM t WHERE u.n = t.n AND u.id > t.k)",

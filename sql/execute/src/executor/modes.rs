@@ -115,6 +115,7 @@ impl<'p> Execution<'p> {
         while let Some(rel) = pending.pop() {
             // A HAVING condition can make an aggregate with many groups worth distributing.
             if rel.modes.is_distributable
+                && (!rel.modes.needs_whole_result || self.demand == Demand::All)
                 && (self.modes.is_vectorized(rel) || self.modes.is_vectorized(rel.unfiltered().1))
                 && let Some(placement) = Placement::of(rel, is_forced, self)
             {

@@ -7,7 +7,7 @@ use sql_bind::tree::Traits;
 use super::Statement;
 use super::form::{HashJoin, batch_inputs};
 use super::reducer::Reducer;
-use crate::physical::{BatchForm, Exchange, Location, PhysicalNode, PhysicalPlan};
+use crate::physical::{BatchForm, Exchange, Location, PhysicalNode, PhysicalPlan, When};
 
 /// An aggregate with more groups is finished on all nodes instead of at the gateway.
 const GATHERED_GROUPS_MAX: usize = 20_000;
@@ -18,9 +18,11 @@ pub(super) fn derive(plan: &mut PhysicalPlan, reads_all: bool, statement: Statem
     let location = provided(plan, statement);
     plan.modes.location = location;
     plan.modes.exchange = required(plan);
+
+    // A scan by itself can be read on demand.
+    plan.modes.needs_whole_result = !reads_all && plan.modes.form != BatchForm::Scan;
     plan.modes.is_distributable = location != Location::Gateway
-        // A scan by itself can be read on demand.
-        && (reads_all || plan.modes.form == BatchForm::Scan)
+        && (!plan.modes.needs_whole_result || plan.modes.is_drained == When::ResultIsDrained)
         // Keys and constants are computed once, before the query starts.
         && !statement.traits.has(Traits::SEES_WRITES)
         // A failure starts the gateway's own inputs again.

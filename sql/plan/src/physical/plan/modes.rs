@@ -21,6 +21,8 @@ pub struct Modes {
     pub exchange: Exchange,
     /// It can be the top of a distributed plan.
     pub is_distributable: bool,
+    /// Flows would read rows that the gateway skips if its caller stops early.
+    pub needs_whole_result: bool,
     /// Its scans are read to their ends, in any order.
     pub is_unordered: bool,
 }
