@@ -151,6 +151,9 @@ fn table_rows(scan: &Scan) -> f64 {
 
 fn guess_rows(scan: &Scan, path: &Path) -> f64 {
     let rows = match path.equal_within_region(&scan.table).len() {
+        _ if path.is_search() && scan.statistics.is_some() && !scan.access.is_lookup() => {
+            return table_rows(scan) * EQUAL;
+        }
         _ if path.is_search() => return INDEXED_ROWS,
         0 if path.index_in(&scan.table).predicate.is_some() => table_rows(scan) * OTHER,
         0 => table_rows(scan),
@@ -197,6 +200,7 @@ fn rows_of_call(call: &Expr) -> f64 {
         {
             ((stop - start) / step).floor() + 1.0
         }
+        ("unnest", [array]) if array.op == Op::Array => array.args.len() as f64,
         ("unnest", [array]) => array.as_const().map_or(UNKNOWN_ROWS, |array| array.elements().len() as f64),
         _ if call.returns_set() => UNKNOWN_ROWS,
         _ => 1.0,

@@ -80,9 +80,11 @@ impl<'a> Graph<'a> {
         (0..graph.items.len()).for_each(|position| graph.place_conditions(position, &constants));
 
         // A filter by EXISTS keeps the order of a sorted subquery, and evaluates no more of its input than is fetched.
+        let only_filters = graph.items.iter().skip(1).all(Item::is_test);
         let is_fixed = |item: &Item<'_>| {
             let group = item.group;
-            group.traits.has(Traits::VOLATILE) || (!item.is_test() && (group.is_sorted() || may_be_endless(group)))
+            group.traits.has(Traits::VOLATILE)
+                || (!item.is_test() && ((only_filters && group.is_sorted()) || may_be_endless(group)))
         };
         graph.keeps_filtered_order = graph.items.iter().any(is_fixed);
         if !graph.keeps_filtered_order {

@@ -23,7 +23,7 @@ pub(super) struct Inputs<'a> {
     pub graph: &'a Graph<'a>,
     /// The request for the whole join, without its conditions.
     pub required: Required,
-    /// The items that must precede all others. See [`goes_first`].
+    /// The items that must precede all others. See [`leading_items`].
     pub leading: ItemSet,
     pub starts: Vec<Start>,
     pub sides: Vec<Side>,
@@ -81,8 +81,7 @@ impl<'a> Inputs<'a> {
             search.plan(item.group, Required { wanted, is_unordered, ..Required::matching(item.local.clone()) }).plan
         };
         let wholes = Vec::from_iter(graph.items.iter().map(plan_whole));
-        let leading =
-            (0..wholes.len()).filter(|at| goes_first(&graph.items[*at], &wholes[*at])).fold(0, |set, at| set | 1 << at);
+        let leading = leading_items(graph, &wholes);
 
         let mut inputs = Inputs {
             search,
@@ -323,6 +322,20 @@ fn is_analyzed(plan: &PhysicalPlan) -> bool {
     let mut found = false;
     plan.walk(&mut |part| found |= matches!(&part.node, PhysicalNode::Scan(scan) if scan.statistics.is_some()));
     found
+}
+
+/// The items that have to come first, or else those that are known to be empty and so save reading the others.
+fn leading_items(graph: &Graph<'_>, wholes: &[PhysicalPlan]) -> ItemSet {
+    let such = |is_such: fn(&Item<'_>, &PhysicalPlan) -> bool| {
+        let positions = (0..wholes.len()).filter(|at| is_such(&graph.items[*at], &wholes[*at]));
+        positions.fold(0, |set, at| set | 1 << at)
+    };
+    match such(goes_first) {
+        0 => {
+            such(|item, whole| item.kind == JoinKind::Inner && item.needs == 0 && whole.rows + whole.cost.total == 0.0)
+        }
+        leading => leading,
+    }
 }
 
 /// One row with side effects, such as a new setting or a lock, precedes the scans, as it usually does in PostgreSQL. So do
