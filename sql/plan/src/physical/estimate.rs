@@ -40,6 +40,11 @@ impl<'a> Estimator<'a> {
         plan.rows = self.bounded(self.rows(plan));
         plan.cost = cost::of(plan);
 
+        // The first row waits for the whole first run.
+        if let PhysicalNode::IncrementalSort { keys, presorted, .. } = &plan.node {
+            let leading = Vec::from_iter(keys[..*presorted].iter().map(|key| key.column));
+            plan.cost.startup = plan.cost_of(plan.rows / self.groups(&leading, plan.rows).max(1.0));
+        }
         if let Some(rows) = system_lookup_rows(plan, |_| true) {
             plan.rows = (rows * OTHER.powi(plan.unfiltered().0.len() as i32 - 1)).max(1.0);
             plan.cost = cost::of_read(1, rows, 0.0);

@@ -32,7 +32,7 @@ const SEARCHED_TREES_MAX: usize = 64;
 const UNANALYZED_LOOKUPS_MAX: f64 = 1_000.0;
 
 /// A hash join that keeps an order cannot run in batches, and is this much slower.
-const ORDERED_HASH_FACTOR: f64 = 3.0;
+const ORDERED_HASH_FACTOR: f64 = 8.0;
 
 /// Matching rows are rarely spread evenly, so a limit is assumed to need this many times their share of the input.
 const LIMIT_MARGIN: f64 = 2.0;
