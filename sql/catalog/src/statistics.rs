@@ -10,6 +10,7 @@ mod extended;
 #[cfg(test)]
 mod formats;
 mod sample;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -19,9 +20,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use sql_storage::Term;
 use sql_types::{Datum, PgType};
 
-use crate::{ColumnDescriptor, StatisticsDescriptor, TableDescriptor};
+use crate::{ColumnDescriptor, IndexDescriptor, StatisticsDescriptor, Table, TableDescriptor};
 pub use extended::{ColumnSet, ExtendedStatistics};
 pub use sample::Sample;
 
@@ -46,6 +48,9 @@ pub struct TableStatistics {
     /// By the OID of their statistics object.
     #[serde(rename = "extended", default)]
     extended: BTreeMap<u32, ExtendedStatistics>,
+    /// By the OID of an inverted index: the common terms of its first column, and the fraction of the rows that have each.
+    #[serde(rename = "terms", default, skip_serializing_if = "BTreeMap::is_empty")]
+    terms: BTreeMap<u32, Vec<(Term, f64)>>,
 }
 
 /// What was found in a column. Fractions are of all rows, from 0 to 1.
@@ -87,6 +92,25 @@ impl TableStatistics {
             (column.common_values, column.common_fractions, column.histogram) = Default::default();
         }
         self.extended.values_mut().for_each(|extended| extended.common.clear());
+        self.remove_terms();
+    }
+
+    /// Removes the common terms of inverted indexes.
+    pub fn remove_terms(&mut self) {
+        self.terms.clear();
+    }
+
+    /// The fraction of the rows that `column operator value` finds in the first column of an inverted index. `None` if
+    /// that requires a rare term.
+    pub fn searched_fraction(
+        &self,
+        table: &Table,
+        index: &IndexDescriptor,
+        operator: &str,
+        value: &Datum,
+    ) -> Option<f64> {
+        let common = self.terms.get(&index.id)?;
+        terms::matching_fraction(common, &table.term_kind(index, 0).search(operator, value))
     }
 
     /// Those of a column, unless it is newer than they are.

@@ -33,6 +33,10 @@ fn statistics() {
         index_id: 1,
         columns: [(2, golden.json("ColumnStatistics", column))].into(),
         extended: [(16_390, golden.json("ExtendedStatistics", extended))].into(),
+        terms: [].into(),
     };
-    golden.json("TableStatistics", table);
+    let table = golden.json("TableStatistics", table);
+
+    let terms = [(16_391, vec![(vec![1, 2], 0.25)])].into();
+    golden.json("TableStatistics.terms", TableStatistics { columns: [].into(), extended: [].into(), terms, ..table });
 }

@@ -8,12 +8,15 @@ use sql_storage::pack;
 use sql_types::{Datum, PgType, compare};
 
 use super::{
-    ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, estimate_distinct, has_distribution,
+    ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, estimate_distinct, has_distribution, terms,
 };
 use crate::Table;
 
 const SAMPLE_ROWS: usize = 30_000;
 const SAMPLE_BYTES: usize = 16 << 20;
+
+/// Terms are counted in about this much of the sample, and in no value that is larger.
+const TERM_SAMPLE_BYTES: usize = 256 << 10;
 
 /// How many common values, and parts of a histogram, a column has at most: PostgreSQL's `default_statistics_target`.
 const TARGET: usize = 100;
@@ -58,8 +61,14 @@ impl Sample {
     /// XX001 when a row does not decode; 57014 when the work is cancelled.
     pub fn statistics(&self, table: &Table, taken_ns: u64, target: Option<usize>) -> Result<TableStatistics, SqlError> {
         let index_id = table.primary.index_id;
-        let mut statistics =
-            TableStatistics { taken_ns, rows: self.seen, index_id, columns: [].into(), extended: [].into() };
+        let mut statistics = TableStatistics {
+            taken_ns,
+            rows: self.seen,
+            index_id,
+            columns: [].into(),
+            extended: [].into(),
+            terms: [].into(),
+        };
         if self.rows.is_empty() {
             return Ok(statistics);
         }
@@ -88,7 +97,27 @@ impl Sample {
                     .insert(object.id, ExtendedStatistics::of(&columns, &object.kinds, self.seen, target)?);
             }
         }
+        self.add_terms(table, &mut statistics, default_target.min(share))?;
         Ok(statistics)
+    }
+
+    /// Adds the common terms of the inverted indexes whose first column has statistics.
+    fn add_terms(&self, table: &Table, statistics: &mut TableStatistics, target: usize) -> Result<(), SqlError> {
+        for index in table.indexes.iter().filter(|index| index.is_inverted() && !table.has_deep_jsonb(index)) {
+            let kind = table.term_kind(index, 0);
+            let id = index.declared_columns()[0].column_id;
+            let Some((position, column)) = table.position_of_id(id).zip(statistics.columns.get(&id)) else { continue };
+            if kind.is_ordered() || kind.has_extent() || index.predicate.is_some() {
+                continue;
+            }
+
+            let probability = (TERM_SAMPLE_BYTES as f64 / (column.width.max(1) * self.rows.len()) as f64).min(1.0);
+            let mut values = self.values(table, position)?;
+            values.retain(|value| self.random.chance(probability) && value.heap_bytes() <= TERM_SAMPLE_BYTES);
+            let common = terms::most_common(kind, &values, target);
+            statistics.terms.extend((!common.is_empty()).then_some((index.id, common)));
+        }
+        Ok(())
     }
 
     /// What its rows have in one column.

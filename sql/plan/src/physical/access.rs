@@ -31,7 +31,7 @@ use super::scan::{Access, Bound, Equal, Path, SearchOperator};
 const OVERRULED_FACTOR: f64 = 3.0;
 const OVERRULED_ROWS: f64 = 30.0;
 
-/// Indexed expressions and the terms of inverted indexes have no statistics. One of their values is taken to match at most
+/// Indexed expressions and the rare terms of inverted indexes have no statistics. One of their values is taken to match at most
 /// this fraction of the rows.
 const UNKNOWN_VALUE_FRACTION: f64 = 0.005;
 
@@ -171,6 +171,8 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
     };
     let is_bounded = |bound: &Bound| match bound {
         Bound::Compare(_, values) => values.iter().all(is_known),
+        // Testing such an operator on every row may cost more than fetching the matches.
+        Bound::Search(_, SearchOperator::Symbol(_), _) => false,
         Bound::Search(column, _, value) => {
             is_known(value) && !is_guessed((path.equal.len(), &path.index_in(&scan.table).declared_columns()[*column]))
         }

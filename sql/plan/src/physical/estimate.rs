@@ -156,9 +156,6 @@ fn table_rows(scan: &Scan) -> f64 {
 
 fn guess_rows(scan: &Scan, path: &Path) -> f64 {
     let rows = match path.equal_within_region(&scan.table).len() {
-        _ if path.is_search() && scan.statistics.is_some() && !scan.access.is_lookup() => {
-            return table_rows(scan) * EQUAL;
-        }
         _ if path.is_search() => return INDEXED_ROWS,
         0 if path.index_in(&scan.table).predicate.is_some() => table_rows(scan) * OTHER,
         0 => table_rows(scan),

@@ -1,24 +1,20 @@
 //! Finds the text with which all matches of a constant pattern begin.
 
 use sql_bind::tree::{Expr, Op};
+use sql_functions::like_prefix;
 use sql_types::PgType;
 
 /// The tested text and its required prefix, for LIKE, `starts_with` and an anchored regular expression.
-pub(super) fn required_prefix(condition: &Expr) -> Option<(&Expr, &str)> {
+pub(super) fn required_prefix(condition: &Expr) -> Option<(&Expr, String)> {
     let (Op::Call(function), [text, pattern]) = (&condition.op, &condition.args[..]) else { return None };
     let pattern = pattern.as_const()?.as_str()?;
     let prefix = match function.name {
-        "~~" => before_wildcards(pattern),
-        "^@" | "starts_with" => pattern,
-        "~" if !pattern.contains('|') => regex_prefix(pattern.strip_prefix('^')?),
+        "~~" => like_prefix(pattern),
+        "^@" | "starts_with" => pattern.to_owned(),
+        "~" if !pattern.contains('|') => regex_prefix(pattern.strip_prefix('^')?).to_owned(),
         _ => return None,
     };
     (text.ty.base == PgType::Text && !prefix.is_empty()).then_some((text, prefix))
-}
-
-/// The part of a LIKE pattern before its first special character.
-pub(super) fn before_wildcards(pattern: &str) -> &str {
-    pattern.split(['%', '_', '\\']).next().unwrap_or_default()
 }
 
 fn regex_prefix(pattern: &str) -> &str {

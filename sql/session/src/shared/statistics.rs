@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv_types::version::Feature;
 use sql_catalog::{Sample, Table, TableStatistics};
 use sql_context::apart::Apart;
 use sql_error::SqlError;
@@ -26,6 +27,8 @@ const PAUSE: Duration = Duration::from_secs(60);
 const LAG: Duration = Duration::from_secs(1);
 
 const PAGE_BYTES: u64 = 512 << 10;
+
+const TERM_STATISTICS: Feature = Feature::v6("statistics of an inverted index");
 
 /// Starts the loop that keeps the node's statistics current. It ends with the node.
 pub(super) fn start(shared: &Arc<Shared>) {
@@ -127,7 +130,12 @@ impl Shared {
             }
             sample.statistics(&table, at.wall_ns, target)
         });
-        statistics.await
+
+        let mut statistics = statistics.await?;
+        if self.cluster.require(TERM_STATISTICS).is_err() {
+            statistics.remove_terms();
+        }
+        Ok(statistics)
     }
 }
 

@@ -14,10 +14,11 @@ use std::collections::BTreeMap;
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op, Scan};
 use sql_catalog::ColumnStatistics;
 use sql_error::stack::level;
+use sql_functions::like_prefix;
 use sql_types::{Datum, compare};
 
 use crate::logical::conditions::implied;
-use crate::physical::prefix::{before_wildcards, required_prefix};
+use crate::physical::prefix::required_prefix;
 use crate::physical::scan::{Bound, Equal, Path, SearchOperator};
 
 /// The fractions that are guessed for an equality, for two bounds of one column, for a pattern, and for any other condition.
@@ -156,6 +157,17 @@ impl<'a> Analyzed<'a> {
             .map_or(fraction, |column| (fraction - column.statistics.null_fraction).max(1.0 / column.rows))
     }
 
+    /// The fraction for which an operator holds, if it asks for terms that are common in an inverted index.
+    fn with_terms(&self, key: &Expr, operator: &str, value: &Expr) -> Option<f64> {
+        let column = self.column(key)?;
+        let scan @ Scan { table, statistics, .. } = *self.scans.get(&column.scan)?;
+        let id = table.columns[scan.position(column.id)?].id;
+
+        let mut indexes =
+            table.indexes.iter().filter(|index| index.is_inverted() && index.declared_columns()[0].column_id == id);
+        indexes.find_map(|index| statistics.as_ref()?.searched_fraction(table, index, operator, value.as_const()?))
+    }
+
     fn other(&self, condition: &Expr) -> Option<f64> {
         Some(match (&condition.op, &condition.args[..]) {
             _ if self.is_empty() => return None,
@@ -175,7 +187,10 @@ impl<'a> Analyzed<'a> {
             },
             (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
             _ if let Some((text, prefix)) = required_prefix(condition) => {
-                self.column(text).map_or(BETWEEN, |column| column.starting_with(prefix))
+                self.column(text).map_or(BETWEEN, |column| column.starting_with(&prefix))
+            }
+            (Op::Call(function), [key, value]) if let Some(fraction) = self.with_terms(key, function.name, value) => {
+                fraction
             }
             (Op::Call(function), _) if matches!(function.name, "@>" | "<@" | "&&" | "@@") => EQUAL,
             (Op::Call(function), _) if function.name.starts_with('~') => PATTERN,
@@ -205,7 +220,7 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
     }
     rows *= extended::all_equal([scan], fixed);
     if path.is_search() {
-        return Some(rows * searched_fraction(path, |at| column(index.implicit_columns + at))?);
+        return Some(rows * searched_fraction(scan, path, |at| column(index.implicit_columns + at))?);
     }
 
     let mut bounds = Vec::new();
@@ -214,7 +229,7 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
             Bound::Compare(by, values) => bounds.push((*by, &values[0])),
             Bound::Like(pattern) => {
                 let known = column(path.equal.len()).zip(pattern.as_const().and_then(Datum::as_str));
-                rows *= known.map_or(BETWEEN, |(column, pattern)| column.starting_with(before_wildcards(pattern)));
+                rows *= known.map_or(BETWEEN, |(column, pattern)| column.starting_with(&like_prefix(pattern)));
             }
             Bound::NotNull if path.bounds.len() == 1 => {
                 rows *= column(path.equal.len()).map_or(1.0, |column| 1.0 - column.statistics.null_fraction);
@@ -236,8 +251,9 @@ fn indexed_fraction(scan: &Scan, path: &Path, predicate: &Expr) -> f64 {
     analyzed.all(tests.iter().filter(|test| test.uses(|id| !narrowed.contains(&id))))
 }
 
-/// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns.
-fn searched_fraction<'a>(path: &Path, column: impl Fn(usize) -> Option<Column<'a>>) -> Option<f64> {
+/// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns or asks for
+/// common terms.
+fn searched_fraction<'a>(scan: &Scan, path: &Path, column: impl Fn(usize) -> Option<Column<'a>>) -> Option<f64> {
     let mut fraction = 1.0;
     let mut bounds = BTreeMap::<usize, Vec<_>>::new();
     for bound in &path.bounds {
@@ -247,6 +263,11 @@ fn searched_fraction<'a>(path: &Path, column: impl Fn(usize) -> Option<Column<'a
             SearchOperator::Compare(by) => bounds.entry(*at).or_default().push((*by, value)),
             SearchOperator::AnyOf => fraction *= column(*at)?.among(value),
             SearchOperator::IsNull => fraction *= column(*at)?.statistics.null_fraction,
+            SearchOperator::Symbol(symbol) if *at == 0 => {
+                let index = path.index_in(&scan.table);
+                fraction *=
+                    scan.statistics.as_ref()?.searched_fraction(&scan.table, index, symbol, value.as_const()?)?;
+            }
             SearchOperator::Prefix | SearchOperator::Symbol(_) => return None,
         }
     }
@@ -292,7 +313,8 @@ impl<'a> Column<'a> {
         /// How many values a list is taken to have that is not known yet.
         const UNKNOWN_LENGTH: f64 = 10.0;
         let of_array = |array: &Datum| array.elements().iter().map(|value| self.equal(Some(value))).sum();
-        list.as_const().map_or(UNKNOWN_LENGTH * self.equal(None), of_array).min(1.0)
+        let length = if matches!(list.op, Op::Array) { list.args.len() as f64 } else { UNKNOWN_LENGTH };
+        list.as_const().map_or(length * self.equal(None), of_array).min(1.0)
     }
 
     fn starting_with(self, prefix: &str) -> f64 {
