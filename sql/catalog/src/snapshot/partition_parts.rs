@@ -3,10 +3,18 @@
 //! Each partition has its own copy of its parent's indexes, foreign keys and row triggers. A foreign key to a partitioned
 //! table stores nothing about that table's partitions.
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{Catalog, paired_with};
 use crate::{ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, TriggerDescriptor};
+
+/// Whether the indexes of a partitioned table are valid, by OID.
+#[derive(Default)]
+struct IndexValidity(Mutex<BTreeMap<u32, bool>>);
 
 impl Catalog {
     /// A table and its partitions at all levels, parents first. Keys and triggers do not extend to inheritance children.
@@ -45,8 +53,14 @@ impl Catalog {
             return !index.is_invalid;
         }
 
-        let parts = self.part_tree(table.id, index.id);
-        parts.len() == self.table_tree(table.id).len()
+        let Some(stored) = self.table(table.id) else { return self.covers_partitions(table.id, index.id) };
+        let Ok(known) = self.derived(stored, || Ok::<_, Infallible>(IndexValidity::default()));
+        *known.0.lock().entry(index.id).or_insert_with(|| self.covers_partitions(table.id, index.id))
+    }
+
+    fn covers_partitions(&self, table: u32, index: u32) -> bool {
+        let parts = self.part_tree(table, index);
+        parts.len() == self.table_tree(table).len()
             && !parts.iter().any(|(table, id)| table.indexes.iter().any(|own| own.id == *id && own.is_invalid))
     }
 
