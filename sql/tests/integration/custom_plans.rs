@@ -27,6 +27,8 @@ const CASES: &[(&str, &str, &str, &str, i64)] = &[
     ("SELECT ref FROM t WHERE kind = $1 AND n = 1", "'done'", "'open'", "open_rows", 6),
     ("DELETE FROM t WHERE ref = coalesce($1, ref)", "NULL", "'r7'", "t_ref_idx", 6),
     ("SELECT id FROM t WHERE id > $1 ORDER BY id LIMIT $2", "5, 10", "6, 10", "$1", 5),
+    ("SELECT t.kind FROM p2 LEFT JOIN t ON true WHERE starts_with(ref, $1)", "'r77'", "'r78'", "t_ref_idx", 9),
+    ("SELECT p.id FROM t LEFT JOIN p ON p.id = t.id WHERE t.id = $1", "1", "2", "p2", 9),
     ("SELECT id FROM p WHERE id = $1", "1", "2", "p2", 9),
 ];
 

@@ -28,10 +28,14 @@ impl ValueDependence {
     /// Adds the uses of parameters in one query. A query that `is_nested` may become part of a join.
     pub(crate) fn analyze(&mut self, rel: &Rel, is_nested: bool) {
         let mut is_joined = is_nested;
-        rel.walk(&mut |part| is_joined |= matches!(part.node, Node::Join(..)));
+        let mut has_large_table = false;
+        rel.walk(&mut |part| {
+            is_joined |= matches!(part.node, Node::Join(..));
+            has_large_table |= matches!(&part.node, Node::Scan(scan) if is_large(scan));
+        });
 
         let (mut searches, mut has_choice) = (false, false);
-        Above::default().for_each_scan(rel, &mut |scan, above| {
+        Above::speculative().for_each_scan(rel, &mut |scan, above| {
             let conditions = above.conditions(scan);
             if scan.table.all_indexes().any(|index| finds_one_row(scan, index, &conditions)) {
                 return;
@@ -40,8 +44,9 @@ impl ValueDependence {
 
             let parts = Vec::from_iter(conditions.iter().flat_map(atoms));
             self.add_partial_indexes(scan, &parts);
-            if is_joined || !scan.table.indexes.is_empty() {
-                has_choice |= is_large(scan);
+            self.add_patterns(&parts);
+            if has_large_table && (is_joined || !scan.table.indexes.is_empty()) {
+                has_choice = true;
                 self.add_estimates(scan, &parts, is_joined);
             }
         });
@@ -116,19 +121,26 @@ impl ValueDependence {
         }
     }
 
+    /// Finds the patterns whose prefix may bound an index.
+    fn add_patterns(&mut self, conditions: &[&Expr]) {
+        for condition in conditions {
+            if let (Op::Call(function), [_, pattern]) = (&condition.op, &condition.args[..])
+                && matches!(function.name, "~~" | "~~*" | "~" | "^@" | "starts_with")
+            {
+                self.add_size(pattern);
+            }
+        }
+    }
+
     /// Finds the values on which the estimated rows of a scan depend.
     fn add_estimates(&mut self, scan: &Scan, conditions: &[&Expr], is_joined: bool) {
         let table = &scan.table;
         let mut by_column = BTreeMap::<usize, Vec<_>>::new();
         for condition in conditions {
-            match (&condition.op, &condition.args[..]) {
-                (Op::Call(function), [_, pattern])
-                    if matches!(function.name, "~~" | "~~*" | "~" | "^@" | "starts_with") =>
-                {
-                    self.add_size(pattern);
-                }
-                (Op::In { .. }, [_, array]) if is_large(scan) && array.op != Op::Array => self.add_size(array),
-                _ => {}
+            if let (Op::In { .. }, [_, array]) = (&condition.op, &condition.args[..])
+                && array.op != Op::Array
+            {
+                self.add_size(array);
             }
             if let Some(ColumnTest { position, by, value }) =
                 column_test(scan, condition).filter(|test| is_fixed(test.value))
@@ -137,7 +149,7 @@ impl ValueDependence {
             }
         }
 
-        let Some(statistics) = scan.statistics.as_ref().filter(|_| is_large(scan)) else { return };
+        let Some(statistics) = &scan.statistics else { return };
         for (position, tests) in by_column {
             let column = &table.columns[position];
             let is_indexed =

@@ -13,9 +13,16 @@ pub(crate) struct Above<'r> {
     conjuncts: Vec<&'r Expr>,
     /// Pairs of columns with identical values, the outermost first.
     aliases: Vec<(ColumnId, ColumnId)>,
+    /// Conditions pass all operators, whether or not they hold below them.
+    is_speculative: bool,
 }
 
 impl<'r> Above<'r> {
+    /// For finding the conditions that the planner might move to a scan.
+    pub fn speculative() -> Self {
+        Above { is_speculative: true, ..Above::default() }
+    }
+
     /// Visits the scans of a query, but not those of its subqueries and WITH queries.
     pub fn for_each_scan(mut self, rel: &'r Rel, visit: &mut impl FnMut(&'r Scan, &Above<'r>)) {
         sql_error::checkpoint::step();
@@ -27,6 +34,8 @@ impl<'r> Above<'r> {
             }
             Node::Barrier | Node::Sort(..) | Node::Join(JoinKind::Left, _) => {}
             Node::SetOperation(set) if set.kind == SetKind::Union => {}
+            Node::Aggregate(groups) if !groups.keys.is_empty() && groups.sets.is_none() => self.keep_comparisons(),
+            _ if self.is_speculative => {}
             _ => self = Above::default(),
         }
 
@@ -34,7 +43,7 @@ impl<'r> Above<'r> {
             let mut above = self.clone();
             match &rel.node {
                 Node::Join(JoinKind::Left, on) if position == 1 => {
-                    above = Above::default();
+                    above.keep_comparisons();
                     above.add(on);
                 }
                 Node::SetOperation(set) => {
@@ -60,6 +69,17 @@ impl<'r> Above<'r> {
         let mut conditions = Vec::from_iter(relevant.copied().cloned());
         rename(&mut conditions, |id| own(&names, id));
         conditions
+    }
+
+    /// Keeps the comparisons of a column with a value. They reject padded rows, and treat all rows of a group alike.
+    fn keep_comparisons(&mut self) {
+        let compares = |column: &Expr, value: &Expr| column.as_column().is_some() && !value.uses(|_| true);
+        self.conjuncts.retain(|conjunct| match (&conjunct.op, &conjunct.args[..]) {
+            _ if self.is_speculative => true,
+            (Op::Compare(_), [left, right]) => compares(left, right) || compares(right, left),
+            (Op::In { .. }, [operand, array]) => compares(operand, array),
+            _ => false,
+        });
     }
 
     fn add(&mut self, conditions: &'r [Expr]) {
