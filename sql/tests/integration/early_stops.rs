@@ -27,6 +27,7 @@ const QUERIES: &[(&str, u64)] = &[
     ("SELECT id, sum(amount) OVER (ORDER BY day) FROM o ORDER BY day LIMIT 3", 10),
     ("SELECT * FROM o ORDER BY day LIMIT (SELECT 3)", 10),
     ("SELECT * FROM o WHERE day > 3 ORDER BY day DESC NULLS LAST LIMIT 3", 10),
+    ("SELECT max(x) FROM sparse", 1),
     ("SELECT * FROM r ORDER BY id DESC LIMIT 1", 1),
 ];
 

@@ -1,13 +1,13 @@
 //! Plans the scan of a table: by the most selective index, or by one that has the required order.
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{self, Expr};
+use sql_bind::tree::{self, Expr, Op};
 use sql_catalog::Table;
 
 use super::{Search, sort};
 use crate::physical::estimate::rows_read;
 use crate::physical::index_only::covering_index;
-use crate::physical::order::{collator_for, is_of_table, provided_by_index};
+use crate::physical::order::{collator_for, distinguished_column, is_of_table, provided_by_index};
 use crate::physical::plan::{PhysicalNode, PhysicalPlan};
 use crate::physical::properties::{OrderKey, Planned, Required, row_count};
 use crate::physical::scan::{Access, Bound, Equal, Path, Scan};
@@ -55,6 +55,9 @@ fn by_ordered_index(
 
     let candidate = |index: Option<usize>| {
         let mut conditions = required.conditions.clone();
+        if index.is_some_and(|at| scan.table.indexes[at].predicate.is_some()) {
+            conditions.extend(without_nulls(scan, &required.order[0]));
+        }
         let access = access::along(scan, index, &mut conditions)?;
         let is_as_narrow =
             matches!(&chosen.access.paths[..], [path] if access::is_as_narrow(scan, &access.paths[0], path));
@@ -80,6 +83,13 @@ fn by_ordered_index(
         true => cost(one).total_cmp(&cost(other)).then(other.sorted.cmp(&one.sorted)),
         false => other.sorted.cmp(&one.sorted),
     })
+}
+
+/// A condition that may be added if the requester discards NULLs. A partial index may need it.
+fn without_nulls(scan: &tree::Scan, key: &OrderKey) -> Option<Expr> {
+    let id = key.values.iter().filter_map(distinguished_column).find(|id| scan.position(*id).is_some())?;
+    let column = Expr::column(id, scan.table.columns[id - scan.first].full_type());
+    key.nulls_first.is_none().then(|| Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![column])]))
 }
 
 /// The rows that a scan returns until the wanted ones are known. A partial order adds a run of rows with equal keys.
@@ -143,7 +153,10 @@ fn provide_order(scan: &tree::Scan, access: &mut Access, order: &[OrderKey]) -> 
 
     let mut path = path.clone();
     let next = path.index_in(table).columns.get(path.equal.len());
-    if first.nulls_first.is_none() && next.is_some_and(|part| collator_for(scan, part, first).is_some()) {
+    if first.nulls_first.is_none()
+        && !matches!(path.bounds[..], [Bound::NotNull])
+        && next.is_some_and(|part| collator_for(scan, part, first).is_some())
+    {
         path.bounds.push(Bound::NotNull);
     }
     access.paths = vec![path];
