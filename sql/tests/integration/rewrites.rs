@@ -16,6 +16,7 @@ const GUARDED: &[&str] = &[
     "SELECT id FROM l WHERE EXISTS (SELECT FROM r WHERE r.id = l.id AND kind = 'number' AND s::int > 0)",
     "SELECT id FROM l WHERE id IN (SELECT id FROM r WHERE kind = 'number') AND EXISTS (SELECT FROM c WHERE id = s::int)",
     "SELECT id FROM (SELECT l.id, lower(s) AS s FROM l JOIN r USING (id) WHERE kind = 'number') v WHERE s::int > 0",
+    "SELECT count(*)::int + 1 FROM o WHERE n < 0 AND EXISTS (SELECT FROM c WHERE id = o.c AND code = (SELECT id FROM c))",
 ];
 
 #[test]

@@ -1,6 +1,6 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Op, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Op, Scan, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
@@ -122,6 +122,18 @@ fn factored(condition: Expr) -> Vec<Expr> {
         common.push(Expr::connect(Op::Or, arms.into_iter().map(|arm| Expr::connect(Op::And, arm)).collect()));
     }
     common
+}
+
+/// Whether equalities on the `fixed` columns select at most one row of a table.
+pub(crate) fn has_unique_index(Scan { table, first, .. }: &Scan, fixed: &Columns) -> bool {
+    let is_fixed =
+        |column_id| table.columns.iter().zip(*first..).any(|(own, id)| own.id == column_id && fixed.contains(&id));
+    table.all_indexes().any(|index| {
+        index.has_unique_keys()
+            && index.predicate.is_none()
+            && !index.has_outdated_keys()
+            && index.declared_columns().iter().all(|part| is_fixed(part.column_id))
+    })
 }
 
 /// Removes the matching conditions.

@@ -19,9 +19,9 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
-use sql_types::PgType;
+use sql_types::{BinaryOperator, Datum, PgType};
 
-use super::conditions::take;
+use super::conditions::{has_unique_index, take};
 use super::context::Context;
 use super::fallible::{is_indexed, may_fail};
 use super::nulls::is_never_null;
@@ -256,6 +256,43 @@ fn may_fail_over(expr: &Expr, inputs: &[Rel]) -> bool {
     }
 }
 
+/// Whether a part without columns parses text, divides, or is a scalar subquery that may have several rows. Its error
+/// depends on whether any outer row reaches it.
+fn has_fallible_constant(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| {
+        let is_fallible = match &part.op {
+            Op::Subquery(subquery) => subquery.kind == SubqueryKind::Scalar && !has_one_row_at_most(&subquery.rel),
+            Op::Cast(_) => part.args[0].ty.base.is_string() && !part.ty.base.is_string(),
+            op => matches!(op, Op::Arithmetic(BinaryOperator::Divide | BinaryOperator::Modulo)),
+        };
+        found |= is_fallible && !part.uses(|_| true);
+    });
+    found
+}
+
+fn has_one_row_at_most(mut rel: &Rel) -> bool {
+    let mut fixed = Columns::new();
+    loop {
+        match &rel.node {
+            Node::Scan(scan) => return has_unique_index(scan, &fixed),
+            Node::Aggregate(groups) => return groups.keys.is_empty() && groups.sets.is_none(),
+            Node::Limit(counts, ties) => return ties.is_empty() && counts[0].as_const() == Some(&Datum::Int8(1)),
+            Node::Filter(conditions) => {
+                fixed.extend(conditions.iter().filter_map(|test| match (&test.op, &test.args[..]) {
+                    (Op::Compare(Comparison::Equal), [key, value] | [value, key]) if !value.uses(|_| true) => {
+                        key.as_column()
+                    }
+                    _ => None,
+                }))
+            }
+            Node::Map(_) | Node::Barrier => {}
+            node => return matches!(node, Node::Unit),
+        }
+        rel = &rel.inputs[0];
+    }
+}
+
 fn any_scan(inputs: &[Rel], is_such: impl Fn(&Scan) -> bool) -> bool {
     let mut found = false;
     for input in inputs {
@@ -271,7 +308,7 @@ fn may_fail_for_a_row(rel: &Rel, readers: &[Expr]) -> bool {
     rel.walk(&mut |part| part.node.add_used(&mut used));
     rel.walk(&mut |part| match &part.node {
         Node::Map(list) => found |= list.iter().any(|(id, value)| used.contains(id) && may_fail(value)),
-        node => node.for_each_expr(|expr| found |= may_fail_over(expr, &part.inputs)),
+        node => node.for_each_expr(|expr| found |= may_fail_over(expr, &part.inputs) || has_fallible_constant(expr)),
     });
     found
 }

@@ -14,10 +14,11 @@ use datafusion::common::{DFSchemaRef, JoinType, Result};
 use datafusion::logical_expr::{Expr as LogicalExpr, LogicalPlan, Projection};
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op, Scan};
+use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+use crate::logical::conditions::has_unique_index;
 use crate::logical::nulls::{is_declared_not_null, rejects_null};
 use crate::logical::{Context, LogicalNode, Operator, Output, Scope, column_id, column_ids, native_join};
 
@@ -212,15 +213,4 @@ fn fixed_columns(conditions: &[Expr], plan: &LogicalPlan) -> Result<Columns> {
         _ => None,
     });
     Ok(fixed.collect())
-}
-
-fn has_unique_index(Scan { table, first, .. }: &Scan, fixed: &Columns) -> bool {
-    let is_fixed =
-        |column_id| table.columns.iter().zip(*first..).any(|(own, id)| own.id == column_id && fixed.contains(&id));
-    table.all_indexes().any(|index| {
-        index.has_unique_keys()
-            && index.predicate.is_none()
-            && !index.has_outdated_keys()
-            && index.declared_columns().iter().all(|part| is_fixed(part.column_id))
-    })
 }
