@@ -23,7 +23,7 @@ pub(super) const COMPARISONS: [(Comparison, Operator); 6] = [
 
 /// Whether DataFusion has the topmost operation of `expr`. Its arguments may still fail, and DataFusion's AND and OR do not
 /// guarantee to skip them.
-pub fn is_native(expr: &Expr) -> bool {
+pub(super) fn is_native(expr: &Expr) -> bool {
     match (&expr.op, &expr.args[..]) {
         (Op::Compare(_) | Op::Distinct, [left, right]) => compares_exactly(&left.ty, &right.ty),
         (Op::And | Op::Or, args) => (2..=LIST_ITEMS_MAX).contains(&args.len()),
@@ -38,7 +38,7 @@ pub fn is_native(expr: &Expr) -> bool {
 ///
 /// # Panics
 /// Unless [`is_native`] holds for `expr`.
-pub fn native(expr: &Expr, args: Vec<LogicalExpr>) -> LogicalExpr {
+pub(super) fn native(expr: &Expr, args: Vec<LogicalExpr>) -> LogicalExpr {
     let mut args = args.into_iter();
     let mut next = || args.next().expect("every argument is lowered");
     match &expr.op {

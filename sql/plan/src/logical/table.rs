@@ -17,7 +17,7 @@ use super::context::field;
 
 /// One use of a table in a statement.
 #[derive(Debug)]
-pub struct StoredTable {
+pub(super) struct StoredTable {
     pub(super) scan: Scan,
     schema: SchemaRef,
 }
