@@ -229,7 +229,11 @@ impl<'p> ProbeState<'p> {
             self.allowed += STEPS_A_ROW * ROWS_A_BATCHED_LOOKUP;
             // A partial table saves no batched lookups, so it is started only once it is likely to be finished.
             let expected = || STEPS_A_ROW * analyzed_rows(&rel.inputs[0]) as usize;
-            if self.asked < BATCHED_LOOKUPS_ALONE || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
+            // A part of an index conflicts with few writers, so it may be read sooner than a whole table.
+            let is_narrow = matches!(&source.node, PhysicalNode::Scan(scan)
+                if scan.statistics.is_some() && scan.access.paths.iter().all(|path| !path.is_whole()));
+            let alone = if is_narrow { LOOKUPS_ALONE } else { BATCHED_LOOKUPS_ALONE };
+            if self.asked < alone || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
                 return 0;
             }
         } else if self.asked <= LOOKUPS_ALONE {

@@ -37,6 +37,12 @@ impl<'a> Estimator<'a> {
 
     /// Sets an operator's rows and cost from those of its inputs.
     pub fn annotate(&self, plan: &mut PhysicalPlan) {
+        // A filter that is never true does not start its input.
+        if plan.unfiltered().0.iter().filter_map(Expr::as_const).any(|value| value.as_bool() != Some(true)) {
+            plan.rows = self.bounded(0.0);
+            return;
+        }
+
         plan.rows = self.bounded(self.rows(plan));
         plan.cost = cost::of(plan);
 
@@ -119,8 +125,8 @@ impl<'a> Estimator<'a> {
         aggregate.sets.as_ref().map_or_else(|| of_set(&aggregate.keys), |(_, sets)| sets.iter().map(of_set).sum())
     }
 
-    /// A key that the leading scan looks up has only one value.
-    fn groups_in(&self, keys: &[ColumnId], input: &PhysicalPlan) -> f64 {
+    /// The number of distinct keys in a plan's rows. A key that its leading scan looks up has only one value.
+    pub fn groups_in(&self, keys: &[ColumnId], input: &PhysicalPlan) -> f64 {
         let mut keys = keys.to_vec();
         if let Some(PhysicalNode::Scan(scan)) =
             std::iter::successors(Some(input), |plan| plan.inputs.first()).last().map(|leaf| &leaf.node)

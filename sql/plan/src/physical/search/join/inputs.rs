@@ -290,7 +290,7 @@ impl<'a> Inputs<'a> {
         if item.is_test() {
             // The first match ends the search, and only distinct keys make a match likelier.
             let columns = Vec::from_iter(keys.iter().flat_map(|key| &key.columns() & defined));
-            let duplicates = whole.rows.max(1.0) / estimator.groups(&columns, whole.rows).max(1.0);
+            let duplicates = whole.rows.max(1.0) / estimator.groups_in(&columns, whole).max(1.0);
             let matched = matches.min(compared / duplicates);
             compared /= matches.max(1.0);
             matches = if is_analyzed { matched } else { matches.min(MATCHED_FRACTION) };
