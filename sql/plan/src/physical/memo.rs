@@ -1,8 +1,8 @@
 //! The nodes of a logical plan with their decoded expressions and logical properties.
 //!
-//! The search may plan a node for several requests. It never changes the memo, so each property is derived at most once.
+//! The search may plan a node for several requests. It never changes the nodes, so each property is derived at most once.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
 use datafusion::common::Result;
@@ -18,6 +18,8 @@ pub(crate) struct Group {
     pub inputs: Vec<Group>,
     /// The traits of all expressions in its subtree.
     pub traits: Traits,
+    /// How often the search has planned it.
+    pub requests: Cell<usize>,
     defined: OnceCell<Columns>,
     outer: OnceCell<Columns>,
 }
@@ -42,7 +44,7 @@ impl Group {
             _ => inputs.iter().fold(Traits::default(), |all, input| all | input.traits),
         };
         node.for_each_expr(|expr| traits = traits | expr.traits);
-        Group { node, inputs, traits, defined: OnceCell::new(), outer: OnceCell::new() }
+        Group { node, inputs, traits, requests: Cell::new(0), defined: OnceCell::new(), outer: OnceCell::new() }
     }
 
     /// The columns that its subtree defines.

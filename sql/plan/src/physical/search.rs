@@ -37,6 +37,9 @@ use crate::logical::{Context, LogicalNode};
 /// After this many requests, the search stops comparing alternatives. Nested choices would take exponential time.
 const REQUESTS_MAX: usize = 20_000;
 
+/// So many requests for one limit show such growth early: its plan hardly depends on the request.
+const LIMIT_REQUESTS_MAX: usize = 64;
+
 /// The state of the search for one query, subquery or WITH query.
 pub(crate) struct Search<'a> {
     pub context: &'a Arc<Context>,
@@ -60,6 +63,10 @@ impl<'a> Search<'a> {
     pub fn plan(&self, group: &Group, required: Required) -> Planned {
         checkpoint::step();
         self.requests.set(self.requests.get() + 1);
+        group.requests.set(group.requests.get() + 1);
+        if matches!(group.node, LogicalNode::Limit { .. }) && group.requests.get() > LIMIT_REQUESTS_MAX {
+            self.requests.set(REQUESTS_MAX);
+        }
 
         level(|| match &group.node {
             LogicalNode::Filter { conditions } => self.plan_filter(group, conditions, required),
