@@ -22,6 +22,12 @@ impl Demand {
     }
 }
 
+/// The size of the next page or batch, after one of so many rows was not enough. It grows more slowly in the range of common
+/// limits, which are mostly missed by a few rows, because the excess multiplies through each join.
+pub(super) fn next_batch_rows(rows: u64) -> u64 {
+    rows.saturating_mul(if (8..128).contains(&rows) { 2 } else { 4 })
+}
+
 /// Whether computing a query's rows may change anything.
 pub fn has_effects(plan: &QueryPlan) -> bool {
     plan.traits.has_side_effects()

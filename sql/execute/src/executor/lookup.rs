@@ -31,9 +31,6 @@ const BATCH_ROWS_MAX: usize = 1024;
 /// Batches are sized so that their lookups return about this much.
 const BATCH_BYTES: usize = 2 * PIECE_BYTES;
 
-/// The largest factor between the sizes of consecutive batches.
-const GROWTH: usize = 4;
-
 /// The first input of a join, filter or projection. It reads ahead only if the planner has set [`PhysicalPlan::lookahead_rows`].
 pub(super) struct ReadAhead<'p> {
     consumer: &'p PhysicalPlan,
@@ -98,7 +95,8 @@ impl<'p> ReadAhead<'p> {
 
         let fetched = if self.buffered.len() > 1 { Box::pin(self.prefetch(run)).await? } else { 0 };
         let fitting = (self.buffered.len() * BATCH_BYTES).div_ceil(fetched.max(1));
-        self.batch_rows = fitting.clamp(1, BATCH_ROWS_MAX).min(self.batch_rows * GROWTH);
+        self.batch_rows =
+            fitting.clamp(1, BATCH_ROWS_MAX).min(demand::next_batch_rows(self.batch_rows as u64) as usize);
         Ok(())
     }
 

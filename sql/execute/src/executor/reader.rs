@@ -320,7 +320,7 @@ impl<'p> Reader<'p> {
     /// Makes the next page larger, and drops the rows of this one that were given before.
     fn finish_page(&mut self, mut rows: Vec<KeyValue>) -> Vec<KeyValue> {
         (self.page_rows, self.page_bytes) =
-            (self.page_rows.saturating_mul(GROWTH), (self.page_bytes * GROWTH).min(self.largest_page_bytes));
+            (super::demand::next_batch_rows(self.page_rows), (self.page_bytes * GROWTH).min(self.largest_page_bytes));
         if let Some(seen) = &mut self.seen {
             rows.retain(|row| seen.insert(Bytes::copy_from_slice(&row.key)));
         }

@@ -94,12 +94,29 @@ impl<'p> Execution<'p> {
 
     /// A key for each combination of the values of a path's fixed columns.
     async fn prefixes(&mut self, table: &Table, path: &'p Path) -> Result<Vec<Vec<u8>>> {
+        let subquery = path.equal.iter().find_map(|equal| match equal {
+            Equal::Rows(Expr { op: Op::Subquery(subquery), .. }, _) => Some(subquery),
+            _ => None,
+        });
+        let Some(subquery) = subquery else { return self.prefixes_for(table, path, &[]).await };
+
+        let answer = self.answer(subquery).await?;
+        let mut prefixes = Vec::new();
+        for at in 0..answer.rows.len() {
+            let row = answer.rows.get(at)?;
+            prefixes.extend(self.prefixes_for(table, path, &row).await?);
+        }
+        Ok(prefixes)
+    }
+
+    /// The same for one row of the path's subquery.
+    async fn prefixes_for(&mut self, table: &Table, path: &'p Path, row: &[Datum]) -> Result<Vec<Vec<u8>>> {
         let changed = self.running.changed_view();
         let (index, settings) = (path.index_in(table), &changed.as_ref().unwrap_or(&self.running.view).types);
         let mut prefixes = vec![table.keys(index).prefix()];
         for (equal, part) in path.equal.iter().zip(&index.columns) {
             let mut longer = Vec::new();
-            for value in self.equal_values(table, equal).await? {
+            for value in self.equal_values(table, equal, row).await? {
                 let Some((key, _)) = encode(table, part, value, settings)? else { continue };
                 self.spend(key.len())?;
                 longer
@@ -130,7 +147,7 @@ impl<'p> Execution<'p> {
         Ok(())
     }
 
-    async fn equal_values(&mut self, table: &Table, equal: &'p Equal) -> Result<Vec<Datum>> {
+    async fn equal_values(&mut self, table: &Table, equal: &'p Equal, row: &[Datum]) -> Result<Vec<Datum>> {
         let mut values = match equal {
             Equal::Null => return Ok(vec![Datum::Null]),
             Equal::Region(derived) => {
@@ -145,11 +162,7 @@ impl<'p> Execution<'p> {
                     Vec::new()
                 }
             }
-            Equal::Rows(test) => {
-                let Op::Subquery(subquery) = &test.op else { unreachable!("the planner has seen that it is one") };
-                let answer = self.answer(subquery).await?;
-                (0..answer.rows.len()).map(|at| Ok(answer.rows.get(at)?.remove(0))).collect::<Result<_>>()?
-            }
+            Equal::Rows(_, position) => vec![row[*position].clone()],
         };
         values.retain(|value| !value.is_null());
         Ok(values)

@@ -110,7 +110,7 @@ pub(super) fn is_as_narrow(scan: &Scan, path: &Path, other: &Path) -> bool {
 /// Removes the conditions at the `exact` positions, unless the path's rows must be tested again.
 fn by_path(scan: &Scan, path: Path, exact: &[usize], conditions: &mut Vec<Expr>) -> Access {
     let is_rechecked =
-        exact.is_empty() || is_wide(scan, &path) || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(_)));
+        exact.is_empty() || is_wide(scan, &path) || path.equal.iter().any(|equal| matches!(equal, Equal::Rows(..)));
     let mut places = 0..;
     let implied = conditions
         .extract_if(.., |_| !is_rechecked && places.next().is_some_and(|place| exact.contains(&place)))
@@ -155,7 +155,7 @@ pub(super) fn guard(access: &mut Access, conditions: &[Expr]) {
 pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
     let is_known = |value: &Expr| value.as_const().is_some();
     let is_fixed = |equal: &Equal| match equal {
-        Equal::Value(value) | Equal::Any(value) | Equal::Rows(value) => is_known(value),
+        Equal::Value(value) | Equal::Any(value) | Equal::Rows(value, _) => is_known(value),
         Equal::Null | Equal::Region(_) => true,
     };
     let Some(table) = scan.statistics.as_ref().filter(|_| path.index.is_some()) else { return false };
@@ -255,20 +255,12 @@ fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<
     let index = path.index_in(&scan.table);
     let parts = &index.columns[..scan.table.searchable_columns(index)];
     for (at, part) in parts.iter().enumerate().skip(given) {
-        let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(_));
+        let is_list = |equal: &Equal| matches!(equal, Equal::Any(_) | Equal::Rows(..));
         let found =
             conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
-        // Lists multiply.
-        let fits = |next: &Equal| {
-            let mut lists = path.equal[given..].iter().filter(|equal| is_list(equal)).peekable();
-            let length = |list: &Equal| match list {
-                Equal::Any(array) if let Some(array) = array.as_const() => array.elements().len().max(1),
-                _ => usize::MAX,
-            };
-            lists.peek().is_none() || lists.map(length).fold(length(next), usize::saturating_mul) <= COMBINATIONS_MAX
-        };
-        let found =
-            found.min_by_key(|(_, (equal, _))| is_list(equal)).filter(|(_, (equal, _))| !is_list(equal) || fits(equal));
+        let found = found
+            .min_by_key(|(_, (equal, _))| is_list(equal))
+            .filter(|(_, (equal, _))| !is_list(equal) || may_combine(&path.equal[given..], equal));
         let Some((place, (equal, is_exact))) = found else {
             // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.
             let is_short = |part: &IndexColumn| {
@@ -288,6 +280,24 @@ fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<
         exact.extend(is_exact.then_some(place));
     }
     (path, exact)
+}
+
+/// Whether a list of values may follow these. Lists multiply, unless they are columns of one subquery.
+fn may_combine(earlier: &[Equal], list: &Equal) -> bool {
+    let length = |equal: &Equal| match equal {
+        Equal::Any(array) if let Some(array) = array.as_const() => array.elements().len().max(1),
+        Equal::Any(_) | Equal::Rows(..) => usize::MAX,
+        _ => 1,
+    };
+    let is_same_query = |equal: &Equal| match (equal, list) {
+        (Equal::Rows(Expr { op: Op::Subquery(one), .. }, _), Equal::Rows(Expr { op: Op::Subquery(other), .. }, _)) => {
+            one.id == other.id
+        }
+        _ => false,
+    };
+
+    let combinations = earlier.iter().filter(|equal| !is_same_query(equal)).map(length).fold(1, usize::saturating_mul);
+    combinations == 1 || combinations.saturating_mul(length(list)) <= COMBINATIONS_MAX
 }
 
 /// Whether an expression is a column of an index: with the keys that it has (`true`), which integers of all widths share, or under a cast
@@ -340,8 +350,9 @@ fn equal(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Equal, bo
         (Op::In { .. }, [key, array]) if is_value(scan, array) => {
             return as_key(scan, part, key).map(|is_exact| (Equal::Any(array.clone()), is_exact));
         }
-        (Op::Subquery(subquery), [key]) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => {
-            (key, Equal::Rows(condition.clone()))
+        (Op::Subquery(subquery), keys) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => {
+            let position = keys.iter().position(|key| as_key(scan, part, key).is_some())?;
+            (&keys[position], Equal::Rows(condition.clone(), position))
         }
         (Op::IsNull, [key]) => (key, Equal::Null),
         (Op::Column(_), _) => (condition, Equal::Value(Expr::boolean(true))),

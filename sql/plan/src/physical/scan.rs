@@ -61,8 +61,8 @@ pub enum Equal {
     Value(Expr),
     /// The elements of an array.
     Any(Expr),
-    /// The rows of this `IN` subquery.
-    Rows(Expr),
+    /// One column, by position, of the rows of this `IN` subquery. A path takes all such values from the same row.
+    Rows(Expr, usize),
     /// NULL, for IS NULL.
     Null,
     /// For the first column of a REGIONAL BY ROW table's index: every region. An expression narrows that to the one which
@@ -119,7 +119,8 @@ impl Access {
     pub fn for_each_expr<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
         for path in &self.paths {
             for equal in &path.equal {
-                if let Equal::Value(expr) | Equal::Any(expr) | Equal::Rows(expr) | Equal::Region(Some(expr)) = equal {
+                if let Equal::Value(expr) | Equal::Any(expr) | Equal::Rows(expr, _) | Equal::Region(Some(expr)) = equal
+                {
                     visit(expr);
                 }
             }

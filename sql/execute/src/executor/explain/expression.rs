@@ -121,7 +121,7 @@ impl Printer<'_, '_> {
         let equal = path.equal.iter().zip(fixed).map(|(equal, name)| match equal {
             Equal::Value(value) => format!("({name} = {})", self.expr(value)),
             Equal::Any(array) => format!("({name} = ANY ({}))", self.expr(array)),
-            Equal::Rows(test) => self.expr(test),
+            Equal::Rows(test, _) => self.expr(test),
             Equal::Region(_) => String::new(),
             Equal::Null => format!("({name} IS NULL)"),
         });
@@ -145,6 +145,9 @@ impl Printer<'_, '_> {
             }
             Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
         });
-        equal.filter(|text| !text.is_empty()).chain(bounds).collect::<Vec<_>>().join(" AND ")
+        // One subquery may fix several columns.
+        let mut tests = Vec::from_iter(equal.filter(|text| !text.is_empty()).chain(bounds));
+        tests.dedup();
+        tests.join(" AND ")
     }
 }

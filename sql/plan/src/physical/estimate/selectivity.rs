@@ -213,7 +213,7 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
             // Statistics may predate the region column.
             _ if at < index.implicit_columns && column(at).is_none() => {}
             Equal::Value(value) => fixed.push((column(at)?, value.as_const())),
-            Equal::Any(list) | Equal::Rows(list) => rows *= column(at)?.among(list),
+            Equal::Any(list) | Equal::Rows(list, _) => rows *= column(at)?.among(list),
             Equal::Region(_) => {}
             Equal::Null => rows *= column(at)?.statistics.null_fraction,
         }
