@@ -143,6 +143,13 @@ impl<'p> Reader<'p> {
         self.count.starts += 1;
     }
 
+    /// Ends a new reader without reading anything.
+    pub(super) fn finish(&mut self) {
+        self.spans.clear();
+        self.searches.clear();
+        self.regions = None;
+    }
+
     fn options(&self) -> GetOptions {
         GetOptions {
             lock: self.lock,

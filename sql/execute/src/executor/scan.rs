@@ -66,7 +66,10 @@ impl Decoders {
 
 impl<'p> TableScan<'p> {
     pub async fn new(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
-        let reader = Reader::new(scan, LockStrength::None, run).await?;
+        let mut reader = Reader::new(scan, LockStrength::None, run).await?;
+        if rejects_all_rows(rel.unfiltered().0, run) {
+            reader.finish();
+        }
         Ok(Self::resume(rel, scan, Arc::new(Decoders::new(rel, scan)), reader, Vec::new(), run))
     }
 
@@ -189,6 +192,12 @@ impl<'p> TableScan<'p> {
         }
         Ok(None)
     }
+}
+
+/// Whether the first conditions use no column and do not hold. An error in them is left to the first row.
+fn rejects_all_rows<'p>(conditions: &'p [Expr], run: &mut Execution<'p>) -> bool {
+    let count = conditions.iter().take_while(|test| test.traits == Traits::default() && !test.uses(|_| true)).count();
+    count > 0 && matches!(run.all_hold_now(&conditions[..count]), Ok(false)) && Shortcut::Simplification.is_taken()
 }
 
 /// The request for all of a scan, if that is one span of the primary index whose keys depend on no row. Reads nothing.
