@@ -116,5 +116,4 @@ pub use state::DdlState;
 pub use template::add_template1;
 pub use temporary::{act_on_commit, drop_temporary_schema, is_private_ddl, prepare_temporary_commit};
 pub use temporary_store::TemporaryStore;
-pub use verify::verify_foreign_key;
 pub use zone::{configure_zone, show_zone, show_zones};

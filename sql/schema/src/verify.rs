@@ -10,7 +10,6 @@ use sql_context::cpu::TimeSlice;
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::exclusion::ExclusionCheck;
-pub use sql_execute::dml::foreign_key::verify_foreign_key;
 use sql_execute::dml::rules::Rules;
 
 use crate::scan::Pages;

@@ -11,6 +11,7 @@ use sql_catalog::{Catalog, Descriptor, ForeignKeyDescriptor, JobLocks, JobStep, 
 use sql_context::activity::{Activity, Sessions};
 use sql_error::{SqlError, code};
 use sql_execute::detached::{DetachedOptions, DetachedSessions};
+use sql_execute::dml::foreign_key::verify_foreign_key;
 use sql_jobs::Job;
 use txn::{Span, TxnOptions};
 
@@ -98,7 +99,7 @@ impl<'a> Key<'a> {
         for (table, id) in self.catalog.part_tree(self.table.id, self.key.id) {
             let copy = table.foreign_keys.iter().find(|key| key.id == id && !table.is_partitioned());
             if let Some(copy) = copy {
-                sql_schema::verify_foreign_key(&running, table, copy, None).await?;
+                verify_foreign_key(&running, table, copy, None).await?;
             }
         }
         Ok(())

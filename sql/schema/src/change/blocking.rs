@@ -6,6 +6,7 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::RunAs;
 use sql_error::SqlError;
 use sql_execute::codec::index_entries_as;
+use sql_execute::dml::foreign_key::verify_foreign_key;
 use sql_execute::regional::first_duplicate;
 use sql_execute::{Actor, IndexLoad, Running};
 use sql_types::Datum;
@@ -13,7 +14,7 @@ use sql_types::Datum;
 use crate::context::Ddl;
 use crate::plan::ChangePlan;
 use crate::scan::{IndexedRows, Pages};
-use crate::verify::{duplicate_error, verify_exclusions, verify_foreign_key, verify_rows};
+use crate::verify::{duplicate_error, verify_exclusions, verify_rows};
 
 /// REQUIRES: the transaction has written the plans' targets.
 pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), SqlError> {

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use sql_catalog::IndexDescriptor;
 use sql_error::SqlError;
+use sql_execute::dml::foreign_key::verify_foreign_key;
 
 use super::checksum;
 use super::context::JobContext;
-use crate::verify::{verify_exclusions, verify_foreign_key, verify_rows};
+use crate::verify::{verify_exclusions, verify_rows};
 
 /// How often progress is stored. That also renews the protected timestamp.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use sql_catalog::{Catalog, ForeignKeyDescriptor, LockMode, Table};
 use sql_error::{SqlError, code};
-use sql_execute::dml::foreign_key::ForeignKey;
+use sql_execute::dml::foreign_key::{ForeignKey, verify_foreign_key};
 
 use crate::build::constraint_name;
 use crate::context::Ddl;
 use crate::foreign_key::check_actions;
 use crate::scan::Pages;
-use crate::verify::verify_foreign_key;
 
 /// A new foreign key of a partitioned table must cover all of its rows.
 pub(super) fn check_new(
