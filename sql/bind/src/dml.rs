@@ -16,6 +16,7 @@ mod change;
 mod conflict;
 mod defaults;
 mod destinations;
+mod foreign_key;
 mod insert;
 mod key_locks;
 mod merge;
@@ -32,6 +33,7 @@ pub use bound::{
     CurrentOf, MergeAction,
 };
 pub use defaults::default_of;
+pub use foreign_key::ForeignKeyQueries;
 pub use insert::copy_condition;
 pub use key_locks::lock_referenced;
 pub use partition_key::BoundPartitionKey;

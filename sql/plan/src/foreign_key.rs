@@ -18,8 +18,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::ForeignKeyQueries;
-use sql_bind::dml::BoundQuery;
+use sql_bind::dml::{BoundQuery, ForeignKeyQueries};
 use sql_bind::tree::{Expr, JoinKind, Op};
 use sql_error::SqlError;
 

@@ -42,7 +42,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    pub(super) fn plain_scan(&mut self, table: &Arc<Table>) -> Result<Scan> {
+    pub(crate) fn plain_scan(&mut self, table: &Arc<Table>) -> Result<Scan> {
         sql_context::interrupt::check()?;
         let Node::Scan(scan) = self.scan(table)?.0.node else { unreachable!("a table is scanned") };
         Ok(*scan)

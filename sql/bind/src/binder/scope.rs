@@ -154,7 +154,7 @@ impl Binder<'_> {
     }
 
     /// A new column of the query at hand.
-    pub(super) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
+    pub(crate) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
         // Outside the query that has the COLLATE clause, a collation is implicit.
         let ty = Type { has_explicit_collation: false, ..ty.into() };
         self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), refusal: None, past_read: None });

@@ -134,7 +134,7 @@ impl Binder<'_> {
         Ok(true)
     }
 
-    pub(super) fn key_call(&self, name: &str, value: Expr, order: Option<StringOrder>) -> Result<Expr> {
+    pub(crate) fn key_call(&self, name: &str, value: Expr, order: Option<StringOrder>) -> Result<Expr> {
         if order.is_none() {
             return Ok(value);
         }

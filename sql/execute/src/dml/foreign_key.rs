@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_bind::ForeignKeyQueries;
+use sql_bind::dml::ForeignKeyQueries;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};

@@ -1,8 +1,8 @@
 //! Plans the write of a referential action.
 
-use sql_bind::dml::{Assignments, BoundChange, default_of};
+use sql_bind::Binder;
+use sql_bind::dml::{Assignments, BoundChange, ForeignKeyQueries, default_of};
 use sql_bind::tree::Expr;
-use sql_bind::{Binder, ForeignKeyQueries};
 use sql_catalog::ReferentialAction;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};

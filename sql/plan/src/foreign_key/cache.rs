@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use shortcuts::Shortcut;
-use sql_bind::ForeignKeyQueries;
+use sql_bind::dml::ForeignKeyQueries;
 use sql_catalog::{Catalog, Table};
 use sql_error::SqlError;
 

@@ -5,12 +5,15 @@
 use std::sync::Arc;
 
 use sql_catalog::{ForeignKeyDescriptor, KeyComparison, Table};
+use sql_error::SqlError;
 use sql_functions::{FunctionContext, SORT_KEY, StringOrder};
 use sql_types::{CastContext, Collator, Datum, PgType, Type};
 
-use super::{Binder, Result};
-use crate::dml::BoundQuery;
+use super::bound::BoundQuery;
+use crate::binder::Binder;
 use crate::tree::{Comparison, Expr, JoinKind, Node, Op, Rel, Supplier};
+
+type Result<T> = std::result::Result<T, SqlError>;
 
 /// Binds the queries of one foreign key.
 pub struct ForeignKeyQueries<'a> {
@@ -153,10 +156,10 @@ impl ForeignKeyQueries<'_> {
 /// A table's own rows, and its columns with these IDs.
 fn scan(binder: &mut Binder<'_>, table: &Arc<Table>, ids: &[u32], uses_statistics: bool) -> Result<(Rel, Vec<Expr>)> {
     let first = binder.columns.len();
-    let (mut rel, _) = binder.scan(table)?;
-    if let Node::Scan(scan) = &mut rel.node {
-        scan.statistics.take_if(|_| !uses_statistics);
-    }
+    let mut scan = binder.plain_scan(table)?;
+    scan.statistics.take_if(|_| !uses_statistics);
+
+    let rel = Rel::leaf(Node::Scan(Box::new(scan)));
     Ok((rel, table.positions_of_ids(ids).into_iter().map(|position| binder.column(first + position)).collect()))
 }
 
