@@ -149,7 +149,14 @@ impl ValueDependence {
             }
         }
 
-        let Some(statistics) = &scan.statistics else { return };
+        let Some(statistics) = &scan.statistics else {
+            // Only its partitions may have statistics, so all ranges are in one class.
+            let tests = by_column.into_values().flatten().filter(|_| table.is_partitioned());
+            for (_, bound) in tests.filter(|(by, _)| !matches!(by, Comparison::Equal | Comparison::NotEqual)) {
+                self.add(ValueUse::Switch(bound));
+            }
+            return;
+        };
         for (position, tests) in by_column {
             let column = &table.columns[position];
             let is_indexed =
