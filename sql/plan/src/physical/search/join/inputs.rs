@@ -305,7 +305,15 @@ impl<'a> Inputs<'a> {
             _ => (None, Some(whole)),
         };
         let wanted = if item.is_test() { 1.0 } else { self.required.wanted_rows() };
-        let lookup = lookup.map(|plan| Cost { total: plan.cost_of(wanted), ..plan.cost });
+        let lookup = lookup.map(|plan| {
+            // A scan takes the columns of a composite key for independent, while a join knows that they match together.
+            let correction = if keys.len() > 1 && plan.scan_below().is_some() {
+                (matches.min(wanted) / plan.rows.max(f64::EPSILON)).max(1.0)
+            } else {
+                1.0
+            };
+            Cost { total: plan.cost.startup + (plan.cost_of(wanted) - plan.cost.startup) * correction, ..plan.cost }
+        });
         let hash_table = hashed.map(|plan| cost::of_hash_table(plan.cost.total, plan.rows));
 
         let joined = fanout(item.kind, matches);
