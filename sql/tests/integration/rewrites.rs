@@ -17,6 +17,24 @@ const GUARDED: &[&str] = &[
     "SELECT id FROM l WHERE id IN (SELECT id FROM r WHERE kind = 'number') AND EXISTS (SELECT FROM c WHERE id = s::int)",
     "SELECT id FROM (SELECT l.id, lower(s) AS s FROM l JOIN r USING (id) WHERE kind = 'number') v WHERE s::int > 0",
     "SELECT count(*)::int + 1 FROM o WHERE n < 0 AND EXISTS (SELECT FROM c WHERE id = o.c AND code = (SELECT id FROM c))",
+    "SELECT l.id FROM l JOIN r q ON q.id = l.a WHERE EXISTS (SELECT FROM r WHERE r.id = s::int)",
+    "SELECT l.id FROM l JOIN r q ON q.id = l.a WHERE EXISTS (SELECT FROM r WHERE r.id = l.id AND 1 / r.a > 0)",
+];
+
+/// Each has no rows, and a part that fails if it is evaluated at all.
+const UNREACHED: &[&str] = &[
+    "l WHERE a = 9 AND EXISTS (SELECT FROM r WHERE r.a = l.id AND kind = current_setting('no.such'))",
+    "l WHERE a = 9 AND EXISTS (SELECT FROM r WHERE r.a = l.id AND kind ~ '(')",
+    "l WHERE a = 9 AND EXISTS (SELECT FROM r WHERE r.a = l.id AND r.id = (SELECT max(kind::int) FROM r))",
+    "l WHERE a = 9 AND EXISTS (SELECT FROM generate_series(1, 2, 0) g WHERE g = l.id)",
+    "l WHERE a = 9 AND EXISTS (WITH w AS MATERIALIZED (SELECT kind::int k FROM r) SELECT FROM w WHERE k = l.id)",
+    "l WHERE a + 1 + 1 = 9 AND s = current_setting('no.such')",
+    "l WHERE lower(s) = 'none' AND s ~ '('",
+    "o WHERE CASE WHEN n < 0 AND id = current_setting('no.such')::int THEN true ELSE false END",
+    "l WHERE EXISTS (SELECT FROM r WHERE r.a = l.a AND r.id = 9) AND a IN (SELECT kind::int FROM r)",
+    "l WHERE EXISTS (SELECT FROM r WHERE r.a = l.a AND r.id = 9) AND a = (SELECT id FROM r WHERE r.a = l.a)",
+    "(SELECT * FROM l WHERE EXISTS (SELECT FROM r WHERE r.a = l.a AND r.id = 9)) v WHERE a IN (SELECT kind::int FROM r)",
+    "(SELECT s || current_setting('no.such') AS z FROM l JOIN r ON l.a = r.a + 9) v WHERE z = 'a'",
 ];
 
 #[test]
@@ -36,6 +54,11 @@ fn rewrites_save_reads_and_keep_guards() {
             let lines = Vec::from_iter(plan.iter().filter_map(|row| row[0].as_str()));
             let counts = lines.iter().filter_map(|line| line.trim().strip_prefix("Rows Read: ")?.parse::<u64>().ok());
             assert!((1..=rows_max).contains(&counts.sum()), "{query}\n{}", lines.join("\n"));
+        }
+
+        for source in UNREACHED {
+            let rows = run(&mut session, &format!("SELECT 1 FROM {source}")).await.expect(source);
+            assert!(rows.is_empty(), "{source}");
         }
 
         for query in GUARDED {

@@ -4,6 +4,7 @@ use sql_bind::tree::{ColumnId, Columns, Expr, Op, Scan, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
+use super::fallible::has_fallible_constant;
 pub(crate) use super::fallible::{is_indexed, may_fail};
 use super::node::LogicalNode;
 use super::simplify::{derive_traits, size};
@@ -67,9 +68,10 @@ pub(crate) fn is_leakproof(expr: &Expr, columns: &Columns) -> bool {
 /// column's own query excludes. An indexed value cannot fail, because each row has an entry.
 pub(crate) fn may_substitute(condition: &Expr, value: &Expr, is_indexed: impl Fn() -> bool) -> bool {
     let is_safe = |expr: &Expr| !expr.traits.has(Traits::VOLATILE | Traits::SUBQUERY) && !may_fail(expr);
+    let is_plain = || !value.traits.has(Traits::WAITS) && ![value, condition].into_iter().any(has_fallible_constant);
     size(condition) + size(value) <= SUBSTITUTED_NODES_MAX
         && is_safe(condition)
-        && ((is_safe(value) && !value.traits.has(Traits::WAITS)) || is_indexed())
+        && ((is_safe(value) && is_plain()) || is_indexed())
 }
 
 /// Replaces the computed columns in a condition, if all of them may be.

@@ -2,7 +2,7 @@
 
 use sql_bind::tree::{Expr, Op, Scan, Traits};
 use sql_error::stack::level;
-use sql_types::PgType;
+use sql_types::{BinaryOperator, Datum, PgType};
 
 /// The cost of a routine or a subquery, in built-in operations.
 const WAITING_COST: usize = 100;
@@ -20,6 +20,16 @@ pub(crate) fn may_fail(expr: &Expr) -> bool {
         _ if is_total(expr) => expr.args.iter().any(|arg| level(|| may_fail(arg))),
         _ => expr.uses(|_| true),
     }
+}
+
+/// Whether a part may fail whatever the row, such as a missing setting or an invalid pattern. Such an expression must not be
+/// evaluated unless a row reaches it. Subqueries are not examined.
+pub(super) fn has_fallible_constant(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| {
+        found = found || may_reject_pattern(part) || !(is_total(part) || is_safe_constant(part) || part.uses(|_| true));
+    });
+    found
 }
 
 /// Whether each row of a table has an index entry with this value, which proves that it cannot fail. A conditional value does
@@ -42,7 +52,9 @@ pub(crate) fn order_by_cost(conditions: &mut Vec<Expr>) {
     let mut ranked = Vec::from_iter(conditions.drain(..).map(|condition| {
         let own = if condition.uses(|_| true) { cost(&condition).max(1) } else { 1 };
         highest = highest.max(own);
-        let stays = condition.traits.has(Traits::WAITS | Traits::VOLATILE) || may_fail(&condition);
+        let stays = condition.traits.has(Traits::WAITS | Traits::VOLATILE)
+            || may_fail(&condition)
+            || has_fallible_constant(&condition);
         (if stays { highest } else { own }, condition)
     }));
     ranked.sort_by_key(|(rank, _)| *rank);
@@ -85,6 +97,41 @@ fn is_total(expr: &Expr) -> bool {
             ("@>" | "<@" | "&&", _) => takes(|ty| ty == PgType::Jsonb || ty.element().is_some_and(PgType::is_string)),
             ("@@", _) => takes(|ty| matches!(ty, PgType::TsVector | PgType::TsQuery)),
             _ => expr.as_sort_key().is_some(),
+        },
+        _ => false,
+    }
+}
+
+fn may_reject_pattern(expr: &Expr) -> bool {
+    let (Op::Call(function), [_, pattern]) = (&expr.op, &expr.args[..]) else { return false };
+    let text = pattern.as_const().and_then(Datum::as_str);
+    match function.name {
+        "~~" | "~~*" => text.is_none_or(|text| text.ends_with('\\')),
+        "~" | "~*" => text.is_none_or(|text| text.contains(['\\', '(', ')', '[', '{', '*', '+', '?'])),
+        _ => false,
+    }
+}
+
+/// Whether the topmost operation of a value without columns has a result. Times are assumed to stay within their range.
+fn is_safe_constant(expr: &Expr) -> bool {
+    let is_time = |value: &Expr| value.ty.base.category() == 'D';
+    match (&expr.op, &expr.args[..]) {
+        (Op::Subquery(_) | Op::Row, _) => true,
+        (Op::Array, items) => items.iter().all(|item| item.ty.base.element().is_none()),
+        (Op::Arithmetic(BinaryOperator::Add | BinaryOperator::Subtract), _) => is_time(expr),
+        (Op::Cast(_), [value]) => expr.ty.base == PgType::Text || (is_time(value) && is_time(expr)),
+        (Op::Call(function), args) => match (function.name, args) {
+            ("current_date" | "current_timestamp" | "localtimestamp" | "current_user" | "session_user", _) => true,
+            ("plainto_tsquery" | "websearch_to_tsquery" | "unnest", _) => true,
+            ("current_setting", [_, may_be_missing]) => may_be_missing.as_const() == Some(&Datum::Bool(true)),
+            ("generate_series", [first, _, step @ ..]) => {
+                let advances = |step: &Expr| step.as_const().and_then(Datum::as_i64).is_some_and(|step| step != 0);
+                first.ty.base.is_integer() && step.iter().all(advances)
+            }
+            ("date_trunc", [unit, time]) if is_time(time) => {
+                matches!(unit.as_const().and_then(Datum::as_str), Some("hour" | "day" | "week" | "month" | "year"))
+            }
+            _ => false,
         },
         _ => false,
     }

@@ -14,7 +14,7 @@ use super::fallible::order_by_cost;
 use super::inline::inline_ctes;
 use super::nulls::is_never_null;
 use super::simplify::Simplifier;
-use super::unnest::Unnesting;
+use super::unnest::{Readers, Unnesting};
 
 /// Normalizes a statement, with its subqueries and CTEs.
 pub(crate) fn normalize(rel: &mut Rel, outputs: &mut [Expr], context: &Context) {
@@ -33,7 +33,7 @@ pub(crate) fn normalize(rel: &mut Rel, outputs: &mut [Expr], context: &Context) 
         subqueries: BTreeMap::new(),
         ctes: BTreeMap::new(),
     };
-    normalizer.query(rel);
+    normalizer.query(rel, Readers::default());
     outputs.iter_mut().for_each(|output| normalizer.subqueries_of(output));
 }
 
@@ -46,9 +46,10 @@ struct Normalizer<'a> {
 }
 
 impl Normalizer<'_> {
-    fn query(&mut self, rel: &mut Rel) {
+    fn query(&mut self, rel: &mut Rel, readers: Readers) {
         checkpoint::step();
-        rel.inputs.iter_mut().for_each(|input| level(|| self.query(input)));
+        let below = readers.below(&rel.node);
+        rel.inputs.iter_mut().for_each(|input| level(|| self.query(input, below)));
         rel.node.for_each_expr_mut(|expr| self.subqueries_of(expr));
 
         match &mut rel.node {
@@ -57,13 +58,13 @@ impl Normalizer<'_> {
             Node::Cte(cte, _) if let Some(done) = self.ctes.get(&cte.id) => *cte = done.clone(),
             Node::Cte(cte, _) => {
                 if let CteBody::Query(query) = &mut Arc::make_mut(cte).body {
-                    level(|| self.query(query));
+                    level(|| self.query(query, Readers::default()));
                 }
                 self.ctes.insert(cte.id, cte.clone());
             }
             Node::Filter(conditions) => {
                 let conditions = self.conditions(std::mem::take(conditions), &rel.inputs);
-                *rel = self.filter(rel.inputs.remove(0), conditions);
+                *rel = self.filter(rel.inputs.remove(0), conditions, readers);
             }
             Node::Join(kind, on) => {
                 *on = self.conditions(std::mem::take(on), &rel.inputs);
@@ -75,7 +76,7 @@ impl Normalizer<'_> {
                     });
                     let tests = tests.collect();
                     self.unnesting.correlate_all(on);
-                    *rel = self.unnesting.filter(std::mem::take(rel), tests);
+                    *rel = self.unnesting.filter(std::mem::take(rel), tests, readers);
                 }
             }
             _ => {}
@@ -91,7 +92,7 @@ impl Normalizer<'_> {
     }
 
     /// The conditions of a view are ordered together with those of its reader. A security barrier would separate them.
-    fn filter(&self, mut input: Rel, mut conditions: Vec<Expr>) -> Rel {
+    fn filter(&self, mut input: Rel, mut conditions: Vec<Expr>, readers: Readers) -> Rel {
         let is_plain = |condition: &Expr| !condition.traits.has(Traits::VOLATILE | Traits::SUBQUERY);
         match &mut input.node {
             Node::Filter(lower) if lower.iter().chain(&conditions).all(is_plain) => {
@@ -99,7 +100,7 @@ impl Normalizer<'_> {
                 order_by_cost(lower);
                 input
             }
-            _ => self.unnesting.filter(input, conditions),
+            _ => self.unnesting.filter(input, conditions, readers),
         }
     }
 
@@ -110,7 +111,7 @@ impl Normalizer<'_> {
         expr.walk_mut(&mut |part| match &mut part.op {
             Op::Subquery(subquery) if let Some(done) = self.subqueries.get(&subquery.id) => *subquery = done.clone(),
             Op::Subquery(subquery) => {
-                level(|| self.query(&mut Arc::make_mut(subquery).rel));
+                level(|| self.query(&mut Arc::make_mut(subquery).rel, Readers::default()));
                 if self.unnesting.shared.contains(&subquery.id) {
                     self.subqueries.insert(subquery.id, subquery.clone());
                 }

@@ -10,6 +10,7 @@
 //! correlated subquery that may fail for a row therefore move into the join, behind the equalities that select their rows.
 //!
 //! A subquery stays an expression if that is impossible, if the join would have no equality, or if it locks rows or is volatile.
+//! It also stays one if another join order could raise an error that the written order avoids.
 //!
 //! Source: Neumann and Kemper, "Unnesting Arbitrary Queries" (2015), for simple unnesting.
 
@@ -19,11 +20,11 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
-use sql_types::{BinaryOperator, Datum, PgType};
+use sql_types::{Datum, PgType};
 
 use super::conditions::{has_unique_index, take};
 use super::context::Context;
-use super::fallible::{is_indexed, may_fail};
+use super::fallible::{has_fallible_constant, is_indexed, may_fail};
 use super::nulls::is_never_null;
 
 /// Further subqueries of a condition stay expressions, which take less time to plan.
@@ -41,6 +42,28 @@ pub(super) struct Unnesting<'a> {
     pub changes_settings: bool,
 }
 
+/// What the operators above a filter do with its rows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Readers {
+    /// They have conditions or joins, which may keep rows from the filter's subqueries.
+    may_reject: bool,
+    /// They test a subquery that may fail for the rows which the filter rejects.
+    may_fail: bool,
+}
+
+impl Readers {
+    /// The readers of the inputs of `node`.
+    pub fn below(self, node: &Node) -> Readers {
+        match node {
+            Node::Filter(conditions) | Node::Join(_, conditions) => {
+                Readers { may_reject: true, may_fail: self.may_fail || conditions.iter().any(has_fallible_subquery) }
+            }
+            Node::Barrier => Readers { may_fail: false, ..self },
+            _ => self,
+        }
+    }
+}
+
 /// `[NOT] EXISTS (subquery)` or `values [NOT] IN (subquery)`.
 struct Test<'a> {
     subquery: &'a Subquery,
@@ -50,7 +73,7 @@ struct Test<'a> {
 
 impl Unnesting<'_> {
     /// The rows of `input` that satisfy these conjuncts. REQUIRES: the volatile ones come last.
-    pub fn filter(&self, input: Rel, mut conditions: Vec<Expr>) -> Rel {
+    pub fn filter(&self, input: Rel, mut conditions: Vec<Expr>, readers: Readers) -> Rel {
         if !conditions.iter().any(|condition| self.is_candidate(condition)) {
             return input.filter(conditions);
         }
@@ -59,14 +82,19 @@ impl Unnesting<'_> {
         let tests = take(&mut conditions, |condition| condition.traits.has(Traits::SUBQUERY));
         // Joins are reordered, so a subquery that may fail stays an expression behind those that precede it.
         let guarded = tests.iter().rposition(has_fallible_subquery).filter(|last| *last > 0).map_or(0, |last| last + 1);
-        // A condition without columns may guard a constant of the subquery: `$1 <> '' AND EXISTS (… id = $1::int)`.
+        let guarded = if readers.may_fail { tests.len() } else { guarded };
+        let is_only_join = !readers.may_reject && tests.len() == 1 && is_one_source(&input);
+        // A false condition without columns also saves reading a subquery that comes first.
         let gates = Vec::from_iter(conditions.iter().filter(|condition| !condition.uses(|_| true)).cloned());
 
         let mut left = input.then(Node::Filter(conditions));
         let mut joins = Vec::new();
         let mut kept = Vec::new();
         for (position, test) in tests.into_iter().enumerate() {
-            match (position >= guarded && joins.len() < JOINS_MAX).then(|| self.join(&test, &left)).flatten() {
+            match (position >= guarded && joins.len() < JOINS_MAX)
+                .then(|| self.join(&test, &left, is_only_join))
+                .flatten()
+            {
                 Some(join) => joins.push(join),
                 None => kept.push(test),
             }
@@ -119,8 +147,9 @@ impl Unnesting<'_> {
         (is_possible && Shortcut::SubqueryUnnesting.is_enabled()).then_some(Test { subquery, values, is_negated })
     }
 
-    /// The kind, right side and conditions of the join that applies a test to the rows of `left`.
-    fn join(&self, condition: &Expr, left: &Rel) -> Option<(JoinKind, Rel, Vec<Expr>)> {
+    /// The kind, right side and conditions of the join that applies a test to the rows of `left`. It may fail only if
+    /// `is_only_join`, because it could otherwise precede a join that guards it.
+    fn join(&self, condition: &Expr, left: &Rel, is_only_join: bool) -> Option<(JoinKind, Rel, Vec<Expr>)> {
         let test = self.test(condition)?;
         let Subquery { rel, outer, traits, .. } = test.subquery;
         // System tables have no statistics to choose a side by.
@@ -153,13 +182,16 @@ impl Unnesting<'_> {
             matches!((&condition.op, &condition.args[..]), (Op::Compare(Comparison::Equal), [one, other] | [other, one])
                 if is_over(one, &own, &columns) && is_over(other, &columns, &own))
         });
-        let is_safe = if outer.is_empty() {
-            // As an expression it computes all its rows too, unless no row reaches it.
-            let is_large = |scan: &Scan| scan.statistics.as_ref().is_some_and(|table| table.rows > LAZY_ROWS_MAX);
-            let is_eager = !traits.has(Traits::EFFECTS) && any_scan(std::slice::from_ref(left), is_large);
-            !on.iter().any(may_fail) && (is_eager || !may_fail_for_a_row(&right, &on))
+        let is_safe = if on.iter().any(|on| has_fallible_constant(on) || has_fallible_subquery(on)) {
+            false
+        } else if outer.is_empty() {
+            // As an expression it computes all its rows too, as soon as one row reaches it.
+            let is_reached = is_only_join && !traits.has(Traits::EFFECTS) && is_whole_large_table(left);
+            !on.iter().any(may_fail) && (is_reached || !query_may_fail(&right, &on))
         } else {
-            !right.outer().iter().any(|id| columns.contains(id)) && !may_fail_for_a_row(&right, &on)
+            (is_only_join || !on.iter().any(may_fail))
+                && !right.outer().iter().any(|id| columns.contains(id))
+                && !query_may_fail(&right, &on)
         };
 
         let kind = if test.is_negated { JoinKind::Anti } else { JoinKind::Semi };
@@ -256,22 +288,19 @@ fn may_fail_over(expr: &Expr, inputs: &[Rel]) -> bool {
     }
 }
 
-/// Whether a part without columns parses text, divides, or is a scalar subquery that may have several rows. Its error
-/// depends on whether any outer row reaches it.
-fn has_fallible_constant(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.walk(&mut |part| {
-        let is_fallible = match &part.op {
-            Op::Subquery(subquery) => subquery.kind == SubqueryKind::Scalar && !has_one_row_at_most(&subquery.rel),
-            Op::Cast(_) => part.args[0].ty.base.is_string() && !part.ty.base.is_string(),
-            op => matches!(op, Op::Arithmetic(BinaryOperator::Divide | BinaryOperator::Modulo)),
-        };
-        found |= is_fallible && !part.uses(|_| true);
-    });
-    found
+fn is_whole_large_table(rel: &Rel) -> bool {
+    let ([], Rel { node: Node::Scan(scan), .. }) = rel.unfiltered() else { return false };
+    scan.statistics.as_ref().is_some_and(|table| table.rows > LAZY_ROWS_MAX)
 }
 
-fn has_one_row_at_most(mut rel: &Rel) -> bool {
+/// Whether a scalar subquery may fail because it has a second row.
+fn may_have_extra_row(subquery: &Subquery) -> bool {
+    subquery.kind == SubqueryKind::Scalar && !has_one_row_at_most(subquery)
+}
+
+fn has_one_row_at_most(subquery: &Subquery) -> bool {
+    let is_fixed = |value: &Expr| !value.uses(|id| !subquery.outer.contains(&id));
+    let mut rel = &subquery.rel;
     let mut fixed = Columns::new();
     loop {
         match &rel.node {
@@ -280,9 +309,7 @@ fn has_one_row_at_most(mut rel: &Rel) -> bool {
             Node::Limit(counts, ties) => return ties.is_empty() && counts[0].as_const() == Some(&Datum::Int8(1)),
             Node::Filter(conditions) => {
                 fixed.extend(conditions.iter().filter_map(|test| match (&test.op, &test.args[..]) {
-                    (Op::Compare(Comparison::Equal), [key, value] | [value, key]) if !value.uses(|_| true) => {
-                        key.as_column()
-                    }
+                    (Op::Compare(Comparison::Equal), [key, value] | [value, key]) if is_fixed(value) => key.as_column(),
                     _ => None,
                 }))
             }
@@ -301,30 +328,51 @@ fn any_scan(inputs: &[Rel], is_such: impl Fn(&Scan) -> bool) -> bool {
     found
 }
 
-/// Whether a query has an expression that may fail. Computed columns count if it or one of the `readers` uses them.
-fn may_fail_for_a_row(rel: &Rel, readers: &[Expr]) -> bool {
-    let mut used: Columns = readers.iter().flat_map(Expr::columns).collect();
+/// Whether a query, or a subquery or CTE within it, may fail. Computed columns count if it or one of the `outputs` uses them.
+fn query_may_fail(rel: &Rel, outputs: &[Expr]) -> bool {
+    let mut used: Columns = outputs.iter().flat_map(Expr::columns).collect();
     let mut found = false;
-    rel.walk(&mut |part| part.node.add_used(&mut used));
-    rel.walk(&mut |part| match &part.node {
-        Node::Map(list) => found |= list.iter().any(|(id, value)| used.contains(id) && may_fail(value)),
+    rel.walk_with_subplans(&mut |part| {
+        part.node.add_used(&mut used);
+        if let Node::Cte(cte, _) = &part.node {
+            used.extend(&cte.columns);
+        }
+        part.node.for_each_expr(|expr| {
+            expr.walk(&mut |operation| {
+                if let Op::Subquery(subquery) = &operation.op {
+                    used.extend(&subquery.columns);
+                    found |= may_have_extra_row(subquery);
+                }
+            })
+        });
+    });
+
+    rel.walk_with_subplans(&mut |part| match &part.node {
+        Node::Map(list) => {
+            found |=
+                list.iter().any(|(id, value)| used.contains(id) && (may_fail(value) || has_fallible_constant(value)))
+        }
         node => node.for_each_expr(|expr| found |= may_fail_over(expr, &part.inputs) || has_fallible_constant(expr)),
     });
     found
 }
 
-/// Whether a condition that has subqueries may fail for a row, other than by a second row of a scalar subquery.
+/// Whether a condition has a subquery, and may fail.
 fn has_fallible_subquery(condition: &Expr) -> bool {
+    let is_fallible = |arg: &Expr| match arg.traits.has(Traits::SUBQUERY) {
+        true => level(|| has_fallible_subquery(arg)),
+        false => may_fail(arg) || has_fallible_constant(arg),
+    };
     match &condition.op {
+        _ if !condition.traits.has(Traits::SUBQUERY) => false,
         Op::Subquery(subquery) => {
             let selected = Vec::from_iter(subquery.columns.iter().map(|id| Expr::column(*id, condition.ty.clone())));
-            condition.args.iter().any(may_fail)
-                || (!subquery.outer.is_empty() && may_fail_for_a_row(&subquery.rel, &selected))
+            condition.args.iter().any(is_fallible)
+                || may_have_extra_row(subquery)
+                || query_may_fail(&subquery.rel, &selected)
         }
-        Op::Not | Op::And | Op::Or | Op::IsNull | Op::Is(_) | Op::Compare(_) => {
-            condition.args.iter().any(|arg| level(|| has_fallible_subquery(arg)))
-        }
-        _ => may_fail(condition),
+        Op::Not | Op::And | Op::Or | Op::IsNull | Op::Is(_) | Op::Compare(_) => condition.args.iter().any(is_fallible),
+        _ => true,
     }
 }
 

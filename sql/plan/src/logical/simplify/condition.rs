@@ -6,7 +6,7 @@ use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
 use super::{Simplifier, connective, derive_traits, is_not_null, is_null};
-use crate::logical::fallible::may_fail;
+use crate::logical::fallible::{has_fallible_constant, may_fail};
 
 impl Simplifier {
     /// Simplifies the conditions of a filter or join, and returns their conjuncts.
@@ -78,12 +78,15 @@ fn split_unless_guarded(all: Expr) -> Vec<Expr> {
         follows_late |= is_late(part);
         may_overtake && may_fail(part)
     });
-    if !is_guarded && !all.is_volatile() {
+    // A constant that serves as an index key is computed before any row is tested.
+    let guards_constant = all.args.iter().skip(1).any(has_fallible_constant);
+    if !is_guarded && !guards_constant && !all.is_volatile() {
         return all.args;
     }
 
     let before_calls = all.args.iter().take_while(|part| !part.is_volatile());
-    let mut parts = Vec::from_iter(before_calls.filter(|part| !is_late(part) && !may_fail(part)).cloned());
+    let is_free = |part: &&Expr| !is_late(part) && !may_fail(part) && !has_fallible_constant(part);
+    let mut parts = Vec::from_iter(before_calls.filter(is_free).cloned());
     parts.push(Expr::test(Op::Is(true), vec![all]));
     parts
 }
