@@ -159,6 +159,10 @@ fn scan(binder: &mut Binder<'_>, table: &Arc<Table>, ids: &[u32], uses_statistic
     let mut scan = binder.plain_scan(table)?;
     scan.statistics.take_if(|_| !uses_statistics);
 
+    // Sessions share these plans, but an index on a user's function suits only those with its settings.
+    let is_built_in = |id: u32| table.column_by_id(id).is_some_and(|column| column.function_settings.is_empty());
+    scan.virtual_columns = scan.virtual_columns.iter().filter(|(id, _)| is_built_in(*id)).cloned().collect();
+
     let rel = Rel::leaf(Node::Scan(Box::new(scan)));
     Ok((rel, table.positions_of_ids(ids).into_iter().map(|position| binder.column(first + position)).collect()))
 }
