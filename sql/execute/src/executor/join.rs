@@ -15,6 +15,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Expr, JoinKind};
+use sql_context::cpu::TimeSlice;
+use sql_context::memory::Hold;
 use sql_error::stack::level;
 use sql_plan::QueryPlan;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Subplans};
@@ -101,6 +103,8 @@ struct HashTable {
     chains: KeyTable,
     /// For each row the next one of its key; 0 for none.
     next: NumberList,
+    /// Its memory in the query of a constraint, which has no account.
+    held: Option<Hold>,
 }
 
 impl HashTable {
@@ -129,6 +133,14 @@ impl HashTable {
             }
         }
         Ok(false)
+    }
+
+    /// Whether a table that lookups can replace may grow further.
+    fn has_room(&mut self, run: &Execution<'_>) -> bool {
+        let bytes = self.rows.bytes() + ENTRY_BYTES * self.rows.len();
+        bytes < OPTIONAL_BYTES_MAX
+            && (run.check.is_none()
+                || self.held.get_or_insert_with(|| run.running.memory.nothing()).resize(bytes).is_ok())
     }
 
     async fn first<'p>(&self, values: &'p [Expr], run: &mut Execution<'p>) -> Result<Option<usize>> {
@@ -254,6 +266,8 @@ impl<'p> ProbeState<'p> {
         /// The size of an optional table is checked after this much work.
         const CHECK_STEPS: usize = 4096;
 
+        // The query of a constraint cannot leave its caller's thread.
+        let mut slice = run.check.map(|_| TimeSlice::begin());
         let end = self.steps.saturating_add(steps);
         while self.steps < end
             && let Some(mut building) = self.building.take()
@@ -261,10 +275,13 @@ impl<'p> ProbeState<'p> {
             let ((table, input), before) = (&mut *building, run.steps);
             if table.fill(input, rel, &probe.keys, CHECK_STEPS.min(end - self.steps), run).await? {
                 self.built = Some(Arc::new(building.0));
-            } else if steps == usize::MAX || table.rows.bytes() + ENTRY_BYTES * table.rows.len() < OPTIONAL_BYTES_MAX {
+            } else if steps == usize::MAX || table.has_room(run) {
                 self.building = Some(building);
             }
             self.steps += run.steps - before;
+            if let Some(slice) = &mut slice {
+                slice.give_way().await;
+            }
         }
         Ok(())
     }
