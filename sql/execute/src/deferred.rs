@@ -18,6 +18,7 @@ use crate::changed_rows::RowWatches;
 use crate::postponed::PostponedChecks;
 use crate::referrers::LiveReferrers;
 use crate::routines::TriggerCall;
+use crate::vanished::VanishedRows;
 
 /// A constraint that may be broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +64,7 @@ pub struct DeferredChecks {
     state: Mutex<State>,
     /// For the checks and actions that are put off only until the end of their statement.
     pub(crate) referrers: LiveReferrers,
+    pub(crate) vanished: VanishedRows,
     /// The checks that are put off within a statement, to save requests.
     pub postponed: Arc<PostponedChecks>,
     /// The changes that locking queries check for before they return a row.

@@ -44,6 +44,7 @@ mod size;
 mod spill;
 mod step_rows;
 mod transaction_id;
+mod vanished;
 
 pub use actor::Actor;
 pub use advisory::{AdvisoryLocks, AdvisoryMark};

@@ -3,7 +3,7 @@
 use sql::Session;
 use sql::types::Datum;
 
-use crate::support::{counting_trips, in_runtime, near_and_far, run, session};
+use crate::support::{ROUND_TRIP, counting_trips, in_runtime, near_and_far, run, session};
 
 const DAY: &str = "date '2020-01-01' + n";
 
@@ -140,6 +140,43 @@ fn a_prepared_statement_follows_changes_to_its_actions() {
             ok(client, text).await;
         }
         assert_eq!(number(client, "SELECT sum(k) FROM c").await, 8 + 8 + 9);
+    });
+}
+
+#[test]
+fn a_search_finds_a_child_whose_primary_key_changes_meanwhile() {
+    in_runtime(async {
+        let [near, far] = near_and_far().await;
+        let (mover, remover) = (&mut session(&near).await, &mut session(&far).await);
+        // The entries of a numeric index do not hold their values, so the search also reads the rows.
+        let tables = "CREATE TABLE p (k numeric PRIMARY KEY); INSERT INTO p SELECT generate_series(0, 9);
+            CREATE TABLE c (id int PRIMARY KEY, k numeric REFERENCES p ON DELETE CASCADE); CREATE INDEX ON c (k);
+            INSERT INTO c SELECT k, k FROM p";
+        ok(remover, tables).await;
+
+        // The clock is paused, so the commit comes between each two requests of the DELETE in turn.
+        for step in 0..10_u32 {
+            let begin = "BEGIN ISOLATION LEVEL READ COMMITTED";
+            ok(mover, &format!("{begin}; UPDATE c SET id = id + 100 WHERE id = {step}")).await;
+            let delete = format!("{begin}; DELETE FROM p WHERE k = {step}; COMMIT");
+            let commit = async {
+                tokio::time::sleep(ROUND_TRIP * (2 * step + 1) / 4).await;
+                ok(mover, "COMMIT").await;
+            };
+            tokio::join!(ok(remover, &delete), commit);
+        }
+        assert_eq!(number(remover, "SELECT count(*) FROM c").await, 0);
+    });
+}
+
+#[test]
+fn a_shared_search_uses_no_index_on_a_user_function() {
+    with_session(async |client| {
+        let tables = "CREATE FUNCTION is_set(int) RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT $1 IS NOT NULL';
+            CREATE TABLE p (k int PRIMARY KEY); INSERT INTO p VALUES (1);
+            CREATE TABLE c (k int REFERENCES p); CREATE INDEX ON c (k) WHERE is_set(k)";
+        ok(client, tables).await;
+        assert_eq!(counted(client, "seq_scan", "DELETE FROM p").await, 1);
     });
 }
 

@@ -239,6 +239,7 @@ async fn find_children<'k>(
     lock: LockStrength,
 ) -> Result<(Vec<Child<'k>>, Hold), SqlError> {
     let transaction = &running.transaction;
+    let mut attempts = running.deferred.vanished.watch();
     loop {
         let (mark, snapshot) = (transaction.mark_checks(), transaction.read_timestamp());
         let mut found = Vec::<Child<'k>>::new();
@@ -255,7 +256,7 @@ async fn find_children<'k>(
         Shortcut::LateChildLocks.reached_if(found.len() > locked_ahead);
         let first = Vec::from_iter(found.iter().take(locked_ahead).map(|(row_key, _)| row_key.clone()));
         transaction.prefetch(&first, lock).await?;
-        if transaction.read_timestamp() == snapshot {
+        if !attempts.should_repeat() && transaction.read_timestamp() == snapshot {
             return Ok((found, held));
         }
         // A row has changed, and may have a new key.

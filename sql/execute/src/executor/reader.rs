@@ -29,6 +29,7 @@ use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
 use crate::counting::ScanCount;
 use crate::index_scan::{BatchLimits, IndexScan, fill_together};
+use crate::vanished::VanishedRows;
 use regions::{RegionSearch, split_whole_index};
 
 /// Bytes of a scan's first page, and of its largest.
@@ -83,6 +84,8 @@ pub struct Reader<'p> {
     page_bytes: u64,
     largest_page_bytes: u64,
     count: ScanCount<'p>,
+    /// Set if it serves a constraint, and all its keys come from index entries.
+    vanished: Option<&'p VanishedRows>,
 }
 
 impl<'p> Reader<'p> {
@@ -135,6 +138,8 @@ impl<'p> Reader<'p> {
                 _ => PIECE_BYTES as u64,
             },
             count: ScanCount::new(run.running, scan),
+            vanished: (run.check.is_some() && access.paths.iter().all(|path| path.index.is_some()))
+                .then(|| &run.running.deferred.vanished),
         })
     }
 
@@ -453,8 +458,12 @@ impl<'p> Reader<'p> {
 
     /// Takes the first keys and their values, as many as there are of both.
     fn rows_of(&mut self, values: &mut std::vec::IntoIter<Option<Bytes>>) -> Vec<KeyValue> {
-        let keys = self.keys.drain(..values.len().min(self.keys.len()));
+        let fetched = values.len().min(self.keys.len());
+        let keys = self.keys.drain(..fetched);
         let rows = Vec::from_iter(keys.zip(values).filter_map(|(key, value)| Some(KeyValue { key, value: value? })));
+        if let Some(vanished) = self.vanished {
+            vanished.add(fetched - rows.len());
+        }
         if let Some(regions) = &mut self.regions {
             regions.note_found(None, &rows);
         }

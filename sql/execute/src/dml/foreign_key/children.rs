@@ -29,9 +29,14 @@ impl ForeignKey<'_> {
     ) -> Result<Option<usize>, SqlError> {
         let (keys, transaction) = (self.by_key(keys), &running.transaction);
         let mut locked = None;
+        let mut attempts = running.deferred.vanished.watch();
         loop {
             let mark = transaction.mark_checks();
             let found = self.referring_rows(running, &keys, |row, (at, _)| Ok(Some((row, at)))).await?;
+            if attempts.should_repeat() && found.is_none() {
+                transaction.forget_checks(mark);
+                continue;
+            }
             if why == Check::Reference || found.is_some() {
                 // Nothing relies on the absence of other transactions' rows then.
                 transaction.forget_checks(mark);
@@ -110,7 +115,8 @@ impl ForeignKey<'_> {
         Ok(is_complete.then(|| existing.into_iter().flatten().collect()))
     }
 
-    /// Speeds up searches for these keys until the result is dropped. `None` if more than so many rows refer to them.
+    /// Speeds up searches for these keys until the result is dropped. `None` if more than so many rows refer to them,
+    /// or if one may have been missed.
     pub(in crate::dml) async fn index_referrers(
         &self,
         running: &Running,
@@ -126,6 +132,7 @@ impl ForeignKey<'_> {
             Referrers::new(keys.keys().cloned().collect(), running.transaction.read_timestamp(), &running.memory)?;
 
         let mut rows = 0;
+        let mut attempts = running.deferred.vanished.watch();
         let overflow = self
             .referring_rows(running, &keys, |row, (_, key)| {
                 referrers.offer(&self.comparable(key), &row)?;
@@ -133,7 +140,8 @@ impl ForeignKey<'_> {
                 Ok((rows > rows_max).then_some(()))
             })
             .await?;
-        Ok(overflow.is_none().then(|| running.deferred.referrers.register(self.descriptor.id, referrers)))
+        let is_complete = overflow.is_none() && !attempts.should_repeat();
+        Ok(is_complete.then(|| running.deferred.referrers.register(self.descriptor.id, referrers)))
     }
 
     /// Whether deleting or updating a parent changes its children.
