@@ -17,6 +17,7 @@ mod expansion;
 mod expression;
 mod extension;
 mod from;
+pub mod frozen_time;
 mod function_row;
 mod grouping;
 mod hierarchy;

@@ -28,5 +28,5 @@ pub use binder::{
     find_stored_type, find_table, find_type, find_type_named, is_bare, is_built_in, name_parts, normalize,
     only_expression, routine_type,
 };
-pub use binder::{index_functions, oid_dependence};
+pub use binder::{frozen_time, index_functions, oid_dependence};
 pub use values::{ParamValues, ValueDependence};

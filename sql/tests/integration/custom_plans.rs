@@ -57,3 +57,24 @@ fn a_generic_plan_serves_only_the_values_that_it_suits() {
         }
     });
 }
+
+#[test]
+fn each_execution_reads_the_time_in_a_text_again() {
+    in_runtime(async {
+        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        for statement in [
+            "CREATE FUNCTION inlined() RETURNS timestamptz LANGUAGE sql AS $$SELECT 'now'::timestamptz$$",
+            "SET plan_cache_mode = force_custom_plan",
+            "PREPARE literal AS SELECT 'NOW'::timestamptz = now()",
+            "PREPARE in_function AS SELECT inlined() = now()",
+            "PREPARE in_value(text) AS SELECT true WHERE now() = ANY ($1::timestamptz[])",
+        ] {
+            run(&mut session, statement).await.expect(statement);
+        }
+
+        for statement in ["EXECUTE literal", "EXECUTE in_function", "EXECUTE in_value('{now}')"].repeat(2) {
+            assert_eq!(run(&mut session, statement).await.expect(statement), [[Datum::Bool(true)]], "{statement}");
+        }
+    });
+}

@@ -9,7 +9,7 @@ use sql_types::{CastContext, Datum, PgType, Type, cast_context, common_type};
 use sqlparser::ast;
 
 use super::volatility::{depends_on_catalog, depends_on_time_zone};
-use super::{Binder, Result, fail};
+use super::{Binder, Result, fail, frozen_time};
 use crate::tree::{EvalContext, Expr, Op, Traits};
 
 impl Binder<'_> {
@@ -36,6 +36,12 @@ impl Binder<'_> {
         if !is_immutable || !is_constant || expr.traits.has(Traits::COSTLY | Traits::WAITS) {
             return Ok(expr);
         }
+
+        for value in expr.args.iter().filter_map(Expr::as_const) {
+            for part in elements_or_self(value) {
+                frozen_time::note(part.as_str().unwrap_or_default(), expr.ty.base);
+            }
+        }
         match expr.eval(&EvalContext::new(self.context)) {
             Ok(value) => {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
@@ -58,7 +64,7 @@ impl Binder<'_> {
 
     fn count_constant(&self, value: &Datum, replaced_bytes: usize) {
         use Datum::{Bool, Int2, Int4, Int8, Null, Oid, Text};
-        let parts = if let Datum::Array(array) = value { &array.values[..] } else { std::slice::from_ref(value) };
+        let parts = elements_or_self(value);
         if !parts.iter().all(|part| matches!(part, Null | Bool(_) | Int2(_) | Int4(_) | Int8(_) | Oid(_) | Text(_))) {
             self.has_complex_constants.store(true, Ordering::Relaxed);
         }
@@ -249,4 +255,8 @@ pub(super) fn check_comparable(ty: &Type, operator: &str) -> Result<()> {
         return Ok(());
     }
     fail(code::UNDEFINED_FUNCTION, format!("could not identify an {operator} operator for type {}", ty.base))
+}
+
+fn elements_or_self(value: &Datum) -> &[Datum] {
+    if let Datum::Array(array) = value { &array.values } else { std::slice::from_ref(value) }
 }

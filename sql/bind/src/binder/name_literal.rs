@@ -8,11 +8,13 @@ use sql_functions::FunctionContext;
 use sql_types::identifiers::qualified_name;
 use sql_types::{Datum, PgType, parse_text};
 
-use super::{Binder, Result, fail};
+use super::{Binder, Result, fail, frozen_time};
 
 impl Binder<'_> {
     /// The value of a string literal of any type.
     pub(super) fn parse_literal(&self, text: &str, ty: PgType, typmod: i32) -> Result<Datum> {
+        frozen_time::note(text, ty);
+
         let settings = &self.context.session.types;
         match parse_text(text, ty, typmod, settings) {
             Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE && !self.rights.checks_names => {

@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use sql_bind::dml::{BoundStatement, lock_referenced};
 use sql_bind::tree::{Expr, Rel};
 use sql_bind::{
-    Binder, Output, ParamValues, ProcedureCall, Query, Source, ValueDependence, find_relation, find_table, name_parts,
+    Binder, Output, ParamValues, ProcedureCall, Query, Source, ValueDependence, find_relation, find_table, frozen_time,
+    name_parts,
 };
 use sql_catalog::{LockMode, TableUse};
 use sql_context::Column;
@@ -111,6 +112,8 @@ pub(crate) struct Planned {
     pub row_modes: Vec<TableUse>,
     has_locking_clause: bool,
     has_inlined_subqueries: bool,
+    /// Whether a constant may hold the time of planning.
+    pub has_frozen_time: bool,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
     pub catalog_version: u64,
     /// The node's statistics it was planned by.
@@ -154,7 +157,12 @@ impl Planned {
             binder.values = values;
             binder.may_inline_subqueries = may_inline_subqueries;
             binder.source = source_of(statement, source);
-            Self::bind(statement, binder, settings_version, memory.nothing(), cache)
+
+            let (planned, has_frozen_time) =
+                frozen_time::watch(|| Self::bind(statement, binder, settings_version, memory.nothing(), cache));
+            let mut planned = planned?;
+            planned.has_frozen_time = has_frozen_time;
+            Ok::<_, SqlError>(planned)
         };
 
         let mut planned = bind(request.may_inline_subqueries(context))?;
@@ -241,6 +249,7 @@ impl Planned {
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
                 has_inlined_subqueries: binder.has_inlined_subqueries,
+                has_frozen_time: false,
                 reads_tables: !binder.scanned.is_empty()
                     || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())
                     || plan.mutation().is_some_and(|write| !write.is_plain_insert()),

@@ -25,6 +25,15 @@ use super::{LONG_TEXT_BYTES, Prepared, Session, custom_plans};
 /// A statement of more levels, of which each table is one, is planned apart from what serves clients, and can be stopped meanwhile.
 const PLANNED_HERE_LEVELS_MAX: usize = 48;
 
+/// What runs a prepared statement.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Caller {
+    /// A message of the client, which relies on the described columns.
+    Protocol,
+    /// EXECUTE or EXPLAIN. They describe their own results, and released programs expect them to read `'now'` again.
+    Sql,
+}
+
 impl Session {
     /// A request to plan a statement, with the variables of its routine if it has one.
     pub(super) fn request(&self, statement: &Statement, given: &[Option<PgType>], purpose: Purpose) -> PlanRequest {
@@ -131,14 +140,14 @@ impl Session {
         }
     }
 
-    /// The plan for EXECUTE or EXPLAIN. Those describe their own results, so the columns may have changed.
+    /// The plan for EXECUTE or EXPLAIN.
     pub(super) async fn plan_to_execute(
         &mut self,
         prepared: &Prepared,
         params: &[Datum],
     ) -> Result<Arc<Planned>, SqlError> {
         loop {
-            let planned = self.prepared_plan(prepared, false).await?;
+            let planned = self.prepared_plan(prepared, Caller::Sql).await?;
             let planned = custom_plans::for_values(self, planned, params).await?;
             if !self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
                 prepared.count_execution(&planned);
@@ -202,7 +211,7 @@ impl Session {
         prepared: &Prepared,
         params: &[Datum],
     ) -> Result<Arc<Planned>, SqlError> {
-        let planned = self.prepared_plan(prepared, true).await?;
+        let planned = self.prepared_plan(prepared, Caller::Protocol).await?;
         if planned.outline.is_none() {
             return Ok(planned);
         }
@@ -211,7 +220,7 @@ impl Session {
     }
 
     /// The prepared plan, made anew if the catalog, the statistics or the settings have moved.
-    async fn prepared_plan(&mut self, prepared: &Prepared, keeps_columns: bool) -> Result<Arc<Planned>, SqlError> {
+    async fn prepared_plan(&mut self, prepared: &Prepared, caller: Caller) -> Result<Arc<Planned>, SqlError> {
         let planned = prepared.planned.load();
         let handle = self.handle().await?;
         let version = if handle.ddl.is_some() { 0 } else { handle.catalog.version };
@@ -219,6 +228,7 @@ impl Session {
             (planned.catalog_version, planned.statistics_version) == (version, handle.catalog.statistics.version());
         if version != 0
             && is_current
+            && !(planned.has_frozen_time && caller == Caller::Sql)
             && planned.settings_version == self.settings.version()
             && Shortcut::PreparedPlans.is_taken()
         {
@@ -230,7 +240,7 @@ impl Session {
         let new = Box::pin(self.plan_request(&request)).await?;
         match prepared.check_result(&new) {
             Ok(()) => prepared.planned.store(new.clone()),
-            Err(error) if keeps_columns => return Err(error),
+            Err(error) if caller == Caller::Protocol => return Err(error),
             Err(_) => {}
         }
         Ok(new)

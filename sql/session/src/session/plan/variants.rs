@@ -60,7 +60,7 @@ impl Variants {
     }
 
     pub fn add_custom(&mut self, held: Vec<Datum>, plan: Arc<Planned>) {
-        if held.iter().all(is_cache_key) {
+        if held.iter().all(is_cache_key) && !plan.has_frozen_time {
             self.custom.push_front((held, plan));
             self.custom.truncate(CUSTOM_PLANS_MAX);
         }
