@@ -16,6 +16,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_bind::tree::EvalContext;
+use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_execute::executor::is_row_error;
 use sql_functions::FunctionContext;
@@ -26,6 +27,9 @@ use super::plan::{PlanCacheMode, PlanRequest, Planned, Purpose, Variants};
 
 /// A statement that runs no more often is never planned without its deciding values.
 const TRIALS: usize = 5;
+
+/// A session caches plans only while its role has so many times the session's memory left.
+const FREE_MEMORY_FACTOR: usize = 4;
 
 /// The plan that executes a prepared one with some values. REQUIRES: `prepared` is valid for the session's catalog.
 pub(super) async fn for_values(
@@ -91,7 +95,9 @@ impl Choice<'_> {
         }
 
         let planned = self.plan(session, BTreeSet::new()).await?;
-        self.variants.lock().add_parameterized(partitions, planned.clone(), self.request.statement.sql.len());
+        if let Some(hold) = self.room_for(&planned, session) {
+            self.variants.lock().add_parameterized(partitions, planned.clone(), hold);
+        }
         Ok(planned)
     }
 
@@ -103,8 +109,19 @@ impl Choice<'_> {
         }
 
         let planned = self.plan(session, deciding.clone()).await?;
-        self.variants.lock().add_custom(held, planned.clone());
+        if let Some(hold) = self.room_for(&planned, session) {
+            self.variants.lock().add_custom(held, planned.clone(), hold);
+        }
         Ok(planned)
+    }
+
+    /// Reserves the memory for caching a plan. Nothing evicts it when queries need room, so they keep half of the pool.
+    fn room_for(&self, planned: &Planned, session: &Session) -> Option<Hold> {
+        let hold = session.memory.hold(Variants::bytes_of(planned, &self.request.statement.sql)).ok()?;
+        let pool = session.memory.pool();
+        let has_room = pool.reserved_bytes() <= pool.limit_bytes() / 2
+            && session.memory.held_bytes() <= pool.free_bytes() / FREE_MEMORY_FACTOR;
+        has_room.then_some(hold)
     }
 
     async fn plan(&self, session: &mut Session, substituted: BTreeSet<usize>) -> Result<Arc<Planned>, SqlError> {

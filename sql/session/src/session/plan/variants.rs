@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use shortcuts::Shortcut;
 use sql_bind::tree::EvalContext;
+use sql_context::memory::Hold;
 use sql_types::Datum;
 
 use super::Planned;
@@ -28,10 +29,10 @@ const VERDICTS_MAX: usize = 256;
 #[derive(Default)]
 pub(crate) struct Variants {
     /// Plans that hold no values, by the partitions that they read at the top level.
-    by_partitions: BTreeMap<Vec<Vec<usize>>, Vec<Arc<Planned>>>,
+    by_partitions: BTreeMap<Vec<Vec<usize>>, Vec<(Arc<Planned>, Hold)>>,
     bytes: usize,
     /// Plans with the values that they hold, the newest first.
-    custom: VecDeque<(Vec<Datum>, Arc<Planned>)>,
+    custom: VecDeque<(Vec<Datum>, Arc<Planned>, Hold)>,
     /// For each class of values, whether a plan without them is as good.
     verdicts: BTreeMap<Vec<u8>, bool>,
     /// The number of executions so far.
@@ -39,29 +40,34 @@ pub(crate) struct Variants {
 }
 
 impl Variants {
+    /// The estimated memory of one plan of a statement.
+    pub fn bytes_of(plan: &Planned, sql: &str) -> usize {
+        sql.len() * BYTES_PER_TEXT_BYTE + plan.tables.len() * BYTES_PER_TABLE
+    }
+
     pub fn parameterized(&self, partitions: &[Vec<usize>], values: &EvalContext<'_>) -> Option<Arc<Planned>> {
-        let found = self.by_partitions.get(partitions)?.iter().find(|plan| plan.dependence.admits(values))?;
+        let (found, _) = self.by_partitions.get(partitions)?.iter().find(|(plan, _)| plan.dependence.admits(values))?;
         Shortcut::PreparedPlans.is_taken().then(|| found.clone())
     }
 
-    pub fn add_parameterized(&mut self, partitions: Vec<Vec<usize>>, plan: Arc<Planned>, text_bytes: usize) {
-        let bytes = text_bytes * BYTES_PER_TEXT_BYTE + plan.tables.len() * BYTES_PER_TABLE;
+    pub fn add_parameterized(&mut self, partitions: Vec<Vec<usize>>, plan: Arc<Planned>, hold: Hold) {
+        let bytes = hold.bytes();
         if self.bytes + bytes > (plan.dependence.partition_count() * BYTES_PER_PARTITION).clamp(BYTES_MIN, BYTES_MAX) {
             self.by_partitions.clear();
             self.bytes = 0;
         }
         self.bytes += bytes;
-        self.by_partitions.entry(partitions).or_default().push(plan);
+        self.by_partitions.entry(partitions).or_default().push((plan, hold));
     }
 
     pub fn custom(&self, held: &[Datum], values: &EvalContext<'_>) -> Option<Arc<Planned>> {
-        let (_, found) = self.custom.iter().find(|(own, plan)| own == held && plan.dependence.admits(values))?;
+        let (_, found, _) = self.custom.iter().find(|(own, plan, _)| own == held && plan.dependence.admits(values))?;
         Shortcut::PreparedPlans.is_taken().then(|| found.clone())
     }
 
-    pub fn add_custom(&mut self, held: Vec<Datum>, plan: Arc<Planned>) {
+    pub fn add_custom(&mut self, held: Vec<Datum>, plan: Arc<Planned>, hold: Hold) {
         if held.iter().all(is_cache_key) && !plan.has_frozen_time {
-            self.custom.push_front((held, plan));
+            self.custom.push_front((held, plan, hold));
             self.custom.truncate(CUSTOM_PLANS_MAX);
         }
     }
