@@ -12,7 +12,8 @@ use crate::values::convert;
 
 /// Converts a value to a domain, unless it already has that type.
 pub(crate) async fn cast<H: Host>(host: &mut H, value: Datum, from: &Type, to: &Type) -> Result<Datum, SqlError> {
-    if from.domain == to.domain {
+    // Assigning a field does not check its row.
+    if from.domain == to.domain && !to.base.is_row() {
         return Ok(value);
     }
 

@@ -56,6 +56,16 @@ pub(crate) fn fields_of(context: &Context, columns: &[Column]) -> Result<Arc<[Fi
     columns.iter().map(|column| Ok(Field { name: column.name.clone(), ty: ty(column)? })).collect()
 }
 
+/// Replaces such domains by their base types. Released programs assign any value of those to the field of a record.
+pub(crate) fn without_routine_checks(context: &Context, mut fields: Arc<[Field]>) -> Arc<[Field]> {
+    for at in 0..fields.len() {
+        if has_routine_checks(context, &fields[at].ty) {
+            Arc::make_mut(&mut fields)[at].ty.domain = None;
+        }
+    }
+    fields
+}
+
 /// The fields of a row type, if they are known.
 pub(crate) fn fields_of_type(context: &Context, ty: &Type) -> Option<Arc<[Field]>> {
     ty.base.is_row().then(|| context.catalog.user_types().fields(ty.base).or(ty.fields.as_ref()).cloned())?

@@ -93,8 +93,8 @@ impl Binder<'_> {
                     origin.filter(|(table, _)| !table.is_plain_view()).and_then(|(table, at)| table.columns.get(*at));
                 stored.is_some_and(|column| column.full_type().declared() == value.ty.declared())
             }
-            // A routine's variable. A client's parameter has the base type.
-            Op::Param(_) => value.ty.domain.is_some(),
+            // A routine's variable. A client's parameter has the base type. Assigning a field does not check its row.
+            Op::Param(_) => value.ty.domain.is_some() && !value.ty.base.is_row(),
             Op::Constrain(_) => true,
             _ => false,
         }

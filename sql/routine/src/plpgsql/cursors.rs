@@ -147,8 +147,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         if let Some(columns) = &result.columns {
             let fields = fields_of(&self.host.context(), columns)?;
-            self.assign_row(into, result.rows.pop().unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields)
-                .await?;
+            self.assign_row(into, result.rows.pop().unwrap_or_default(), &fields).await?;
         }
         Ok(result.count.unwrap_or_default())
     }

@@ -12,7 +12,7 @@ use super::cursors::OpenCursor;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
 use crate::statements;
-use crate::values::{fields_of_type, is_one_value, row_to_value};
+use crate::values::{fields_of_type, is_one_value, row_to_value, without_routine_checks};
 
 /// PostgreSQL's batch sizes for a FOR loop. They are observable if the query has side effects.
 const FIRST_BATCH_ROWS: usize = 10;
@@ -191,7 +191,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 if statement.is_some() && count > 1 {
                     self.report("too_many_rows", self.not_one_row(count, &result.parameters))?;
                 }
-                self.assign_row(into, row.unwrap_or_else(|| vec![Datum::Null; fields.len()]), &fields).await
+                self.assign_row(into, row.unwrap_or_default(), &fields).await
             }
         }
     }
@@ -236,6 +236,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             self.check_field_counts(fields.len(), count)?;
             row.resize(count, Datum::Null);
             let fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
+            let fields = if only.ty.base == PgType::Record { without_routine_checks(&context, fields) } else { fields };
             let value = Datum::record(fields, row)?;
             return self.assign_checked(only, (value, PgType::Record.into())).await;
         }
@@ -243,9 +244,12 @@ impl<'a, H: Host> Interpreter<'a, H> {
             self.check_field_counts(fields.len(), places.len())?;
         }
 
+        // The nulls for a missing row have passed no constraint.
+        let is_found = !row.is_empty();
         row.resize(places.len(), Datum::Null);
         for ((place, value), field) in places.iter().zip(row).zip(padded) {
-            self.assign_checked(place, (value, field.ty.clone())).await?;
+            let ty = Type { domain: field.ty.domain.filter(|_| is_found), ..field.ty.clone() };
+            self.assign_checked(place, (value, ty)).await?;
         }
         Ok(())
     }
@@ -277,7 +281,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
                 let (fields, mut result) = self.query(source, fetch).await?;
                 result.rows.reverse();
                 if result.rows.is_empty() {
-                    self.assign_row(targets, vec![Datum::Null; fields.len()], &fields).await?;
+                    self.assign_row(targets, Vec::new(), &fields).await?;
                 }
                 let result = Arc::new(Mutex::new(result));
                 let queries = &mut self.host.call_stack().loop_queries;
