@@ -48,3 +48,22 @@ fn queries_read_few_rows() {
         }
     });
 }
+
+#[test]
+fn an_extreme_locks_all_its_input_rows() {
+    in_runtime(async {
+        let node = support::nodes(1, 32, SqlSettings::default()).await.remove(0);
+        let (mut one, mut other) = (session(&node).await, session(&node).await);
+        for statement in [
+            "CREATE TABLE t (id int PRIMARY KEY)",
+            "INSERT INTO t SELECT generate_series(1, 21)",
+            "BEGIN",
+            "SELECT max(id) FROM t, LATERAL (SELECT FROM t l WHERE l.id = t.id FOR UPDATE) l WHERE id <= 20",
+        ] {
+            run(&mut one, statement).await.expect(statement);
+        }
+
+        let free = run(&mut other, "SELECT id FROM t FOR UPDATE SKIP LOCKED").await.expect("skipped");
+        assert_eq!(Vec::from_iter(free.iter().map(|row| row[0].as_i64())), [Some(21)]);
+    });
+}

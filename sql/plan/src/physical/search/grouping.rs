@@ -12,6 +12,7 @@ use shortcuts::Shortcut;
 use sql_bind::tree::{Aggregate, AggregateCall, ColumnId, Columns, Expr, JoinKind, Op, Traits};
 
 use super::{Search, sort};
+use crate::logical::LogicalNode;
 use crate::physical::dependencies::is_unique;
 use crate::physical::estimate::rows_read;
 use crate::physical::memo::Group;
@@ -109,7 +110,7 @@ fn extremes(
     if calls.len() > EXTREMES_MAX || !calls.iter().all(is_extreme) || (calls.len() > 1 && !may_repeat()) {
         return None;
     }
-    if input.scan_below().is_none() && (!search.may_explore() || input.traits.has(Traits::VOLATILE)) {
+    if input.scan_below().is_none() && (!search.may_explore() || must_run_whole(input)) {
         return None;
     }
 
@@ -119,6 +120,13 @@ fn extremes(
     let join =
         |left, right| search.build(PhysicalNode::Join { kind: JoinKind::Inner, on: Vec::new() }, vec![left, right]);
     parts.into_iter().reduce(join).filter(|_| Shortcut::MinMaxByIndex.is_taken_if(pays))
+}
+
+/// Whether stopping early or running twice could change its side effects. A WITH query may lock rows too.
+fn must_run_whole(input: &Group) -> bool {
+    let mut may_lock = false;
+    input.walk(&mut |group| may_lock |= matches!(group.node, LogicalNode::Lock { .. } | LogicalNode::Cte { .. }));
+    may_lock || input.traits.has(Traits::VOLATILE)
 }
 
 fn is_worth_repeating(rows: &PhysicalPlan) -> bool {
