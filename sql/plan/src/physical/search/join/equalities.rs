@@ -114,6 +114,29 @@ pub(super) fn add_transitive(
     classes
 }
 
+/// Copies comparisons with constants through equalities, from other columns to the `target` ones.
+pub(super) fn copy_bounds(equalities: &[&Expr], mut bounds: Vec<Expr>, target: &Columns) -> Vec<Expr> {
+    let bounded = |bound: &Expr| match (&bound.op, &bound.args[..]) {
+        (Op::Compare(_) | Op::In { .. }, [key, Expr { op: Op::Const(_) | Op::Param(_), .. }]) => key.as_column(),
+        _ => None,
+    };
+    bounds.retain(|bound| bounded(bound).is_some());
+    let written = bounds.len();
+
+    let mut next = 0;
+    while next < bounds.len() && bounds.len() < CONDITIONS_MAX {
+        for [from, to] in equalities.iter().copied().filter_map(sides).flat_map(|[a, b]| [[a, b], [b, a]]) {
+            let bound = &bounds[next];
+            if from.as_column() == bounded(bound) && to.as_column().is_some() && to.ty.base == bound.args[0].ty.base {
+                let copy = Expr::test(bound.op.clone(), vec![to.clone(), bound.args[1].clone()]);
+                bounds.extend((!bounds.contains(&copy)).then_some(copy));
+            }
+        }
+        next += 1;
+    }
+    bounds.drain(written..).filter(|bound| bound.uses(|id| target.contains(&id))).collect()
+}
+
 /// The operands of a transitive equality.
 fn sides(condition: &Expr) -> Option<[&Expr; 2]> {
     match (&condition.op, &condition.args[..]) {

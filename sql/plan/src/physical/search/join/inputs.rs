@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use sql_bind::tree::{Aggregate, Columns, Expr, JoinKind, LockWait};
+use sql_bind::tree::{Aggregate, Columns, Expr, JoinKind, LockWait, Traits};
 
+use super::equalities::copy_bounds;
 use super::graph::{Graph, Item, ItemSet};
 use crate::logical::conditions::may_fail;
 use crate::physical::dependencies::is_unique;
@@ -173,7 +174,10 @@ impl<'a> Inputs<'a> {
         // Conditions that use no item may guard the others.
         let (own, guards): (Vec<_>, Vec<_>) =
             untested.into_iter().partition(|condition| condition.uses(|id| group.defined().contains(&id)));
-        let mut request = Required { conditions: [guards, local.clone(), own].concat(), ..required.clone() };
+        let mut request = Required {
+            conditions: [guards, local.clone(), own, self.implied_bounds(item)].concat(),
+            ..required.clone()
+        };
         request.may_reject |=
             !graph.costly.is_empty() || graph.items.iter().skip(1).any(|other| other.kind != JoinKind::Left);
         let Planned { mut plan, mut sorted } = search.plan(group, request.clone());
@@ -191,6 +195,18 @@ impl<'a> Inputs<'a> {
             }
         }
         Start { item, rows: plan.rows, cost: plan.cost, sorted, plan: Some(plan), untested: Vec::new() }
+    }
+
+    /// The bounds that other items imply for one that provides the order. Without an order, those items can start instead.
+    fn implied_bounds(&self, item: usize) -> Vec<Expr> {
+        let Graph { items, conditions, .. } = self.graph;
+        if self.required.order.is_empty() || items[item].group.traits.has(Traits::VOLATILE) {
+            return Vec::new();
+        }
+
+        let matched = items.iter().filter(|item| matches!(item.kind, JoinKind::Inner | JoinKind::Semi));
+        let equalities = Vec::from_iter(conditions.iter().map(|condition| &condition.expr));
+        copy_bounds(&equalities, matched.flat_map(|item| item.local.clone()).collect(), items[item].group.defined())
     }
 
     /// The right side of a semi join, with one row for each key.
