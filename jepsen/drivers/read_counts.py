@@ -93,10 +93,10 @@ class Server:
                 raise
             return Outcome(error=f"{error.sqlstate} {error.diag.message_primary or error}")
 
-    def plan(self, statement: Statement) -> str:
+    def plan(self, statement: Statement, runs: bool = True) -> str:
         try:
             with self.connection.transaction(force_rollback=True):
-                sql = f"EXPLAIN (ANALYZE, TIMING OFF, SUMMARY OFF) {statement.sql}"
+                sql = f"EXPLAIN (ANALYZE {runs}, TIMING OFF, SUMMARY OFF) {statement.sql}"
                 return "\n".join(row[0] for row in self.connection.execute(sql.encode(), statement.parameters))
         except psycopg.Error as error:
             return str(error)
@@ -109,7 +109,7 @@ class Cliff:
     theirs: Outcome
 
     def __str__(self) -> str:
-        return f"{self.ours.error or self.ours.rows_read} rows against {self.theirs.rows_read}: {self.statement}"
+        return f"{'a timeout' if self.ours.error else f'{self.ours.rows_read} rows'} against {self.theirs.rows_read}: {self.statement}"
 
 
 class Comparison:
@@ -167,7 +167,7 @@ class Comparison:
             for number, cliff in enumerate(group):
                 print(cliff)
                 for name, server in [("Meridian", self.meridian), ("PostgreSQL", self.postgres)] * (number < plans):
-                    print(f"  {name}:\n{indent(server.plan(cliff.statement), '    ')}")
+                    print(f"  {name}:\n{indent(server.plan(cliff.statement, runs=not cliff.ours.error), '    ')}")
 
     def share(self) -> float:
         return 1 - len(self.cliffs) / max(self.counts["compared"], 1)

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Expr, JoinKind};
+use sql_bind::tree::{ColumnId, Expr, JoinKind, Traits};
 use sql_context::cpu::TimeSlice;
 use sql_context::memory::Hold;
 use sql_error::stack::level;
@@ -75,8 +75,14 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
                 let right = self.right.insert(Cursor::new(&self.rel.inputs[1]));
                 let has_row = !self.is_right_empty && right.next(run).await?;
                 if self.is_right_empty || (!has_row && run.is_always_empty(right.rel)) {
-                    self.is_right_empty = true;
                     self.right = None;
+                    let is_new = !std::mem::replace(&mut self.is_right_empty, true);
+                    if is_new
+                        && matches!(self.kind, JoinKind::Inner | JoinKind::Semi)
+                        && only_reads(&self.rel.inputs[0])
+                    {
+                        return Ok(false);
+                    }
                 }
                 match (self.kind, has_row) {
                     (JoinKind::Semi, true) | (JoinKind::Anti, false) => self.right = None,
@@ -93,6 +99,14 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
             Ok(false)
         })
     }
+}
+
+/// Whether nothing is lost if a plan does not run to its end.
+fn only_reads(plan: &PhysicalPlan) -> bool {
+    use PhysicalNode::{Cte, Lock, SharedCte};
+    let mut has_effects = plan.traits().has(Traits::VOLATILE | Traits::EFFECTS | Traits::SUBQUERY);
+    plan.walk(&mut |part| has_effects |= matches!(part.node, Cte { .. } | Lock { .. } | SharedCte { .. }));
+    !has_effects
 }
 
 /// Rows, chained by their keys in the order in which they came. A key with a NULL equals none.

@@ -59,6 +59,9 @@ impl<'p> Execution<'p> {
         Scan { source: tree::Scan { table, statistics, membership, .. }, access }: &'p Scan,
     ) -> Result<(Vec<Span>, Vec<Intersection>)> {
         let (mut spans, mut searches) = (Vec::new(), Vec::new());
+        if !access.key_tests.is_empty() && matches!(self.all_hold_now(&access.key_tests), Ok(false)) {
+            return Ok((spans, searches));
+        }
         if let Some(membership) = membership {
             // A value that cannot be computed prunes nothing. Its condition raises the error if a row reaches it.
             let context = EvalContext { row: &self.row, ..self.running.eval_context() };

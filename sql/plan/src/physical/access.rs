@@ -115,7 +115,28 @@ fn by_path(scan: &Scan, path: Path, exact: &[usize], conditions: &mut Vec<Expr>)
     let implied = conditions
         .extract_if(.., |_| !is_rechecked && places.next().is_some_and(|place| exact.contains(&place)))
         .collect();
-    Access { paths: vec![path], is_rechecked, implied, ..Access::default() }
+    let key_tests = key_tests(scan, &path, conditions);
+    Access { paths: vec![path], is_rechecked, implied, key_tests, ..Access::default() }
+}
+
+/// Restates comparisons of a looked-up column for the outer column: `a = outer.a AND a > 5` needs `outer.a > 5`.
+fn key_tests(scan: &Scan, path: &Path, conditions: &[Expr]) -> Vec<Expr> {
+    let mut tests = Vec::new();
+    for (equal, part) in path.equal.iter().zip(&path.index_in(&scan.table).columns) {
+        let Equal::Value(outer @ Expr { op: Op::Column(_), .. }) = equal else { continue };
+        for condition in conditions {
+            if let (Op::Compare(_) | Op::In { .. }, [key, value]) = (&condition.op, &condition.args[..])
+                && matches!(value.op, Op::Const(_) | Op::Param(_))
+                && key.ty.base == outer.ty.base
+                && scan.is_column(part.column_id, key)
+                && part.collation.equality().is_none()
+                && Shortcut::Simplification.is_taken()
+            {
+                tests.push(Expr::test(condition.op.clone(), vec![outer.clone(), value.clone()]));
+            }
+        }
+    }
+    tests
 }
 
 /// Keys are computed before any condition is tested. This makes them NULL where a condition without columns rules out all
@@ -259,7 +280,7 @@ fn extend_path(scan: &Scan, mut path: Path, conditions: &[&Expr]) -> (Path, Vec<
         let found =
             conditions.iter().enumerate().filter_map(|(place, condition)| Some((place, equal(scan, part, condition)?)));
         let found = found
-            .min_by_key(|(_, (equal, _))| is_list(equal))
+            .min_by_key(|(_, (equal, _))| (matches!(equal, Equal::Null), is_list(equal)))
             .filter(|(_, (equal, _))| !is_list(equal) || may_combine(&path.equal[given..], equal));
         let Some((place, (equal, is_exact))) = found else {
             // The keys of other types may be too long to be bounds as they are, and the spans of a list may be joined.

@@ -33,6 +33,8 @@ pub struct Access {
     pub is_rechecked: bool,
     /// The conditions that its path ensures, and that the plan therefore does not test.
     pub implied: Vec<Expr>,
+    /// Tests of the outer columns that are its keys. Unless all hold, its conditions would reject every row that it finds.
+    pub key_tests: Vec<Expr>,
     /// All its rows are needed, in whatever order.
     pub is_unordered: bool,
     /// Its order replaces a sort, so the rows of several regions must be merged.
@@ -106,6 +108,7 @@ impl Default for Access {
             reverse: false,
             is_rechecked: true,
             implied: Vec::new(),
+            key_tests: Vec::new(),
             is_unordered: false,
             is_ordered: false,
             covering_index: None,

@@ -124,7 +124,10 @@ impl<'a> Analyzed<'a> {
         for (one, other) in pairs {
             match (self.column(one), self.column(other)) {
                 (Some(one), Some(other)) => {
-                    let own = one.equal(None).min(other.equal(None));
+                    let matched = |key: Column<'_>, value: Column<'_>| {
+                        key.equal(None) * (1.0 - value.statistics.null_fraction).max(1.0 / value.rows)
+                    };
+                    let own = matched(one, other).min(matched(other, one));
                     let join = joins.entry((one.scan.min(other.scan), one.scan.max(other.scan))).or_insert(1.0_f64);
                     // Together they are no more than a key of the smaller table.
                     *join = (*join * own).max(join.min(own).min(1.0 / one.rows.min(other.rows)));

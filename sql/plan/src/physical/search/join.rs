@@ -32,7 +32,7 @@ pub(super) fn plan(search: &Search<'_>, group: &Group, mut required: Required) -
         _ => {}
     }
 
-    let graph = Graph::new(search, group, std::mem::take(&mut required.conditions));
+    let graph = Graph::new(search, group, std::mem::take(&mut required.conditions), required.is_unordered);
     required.is_unordered &= graph.volatile.is_empty() && graph.items.iter().all(|item| item.volatile.is_empty());
 
     let mut inputs = Inputs::new(search, &graph, required);

@@ -62,7 +62,7 @@ pub(super) struct Graph<'a> {
 
 impl<'a> Graph<'a> {
     /// The joins at the top of `group`, with additional conditions on their result.
-    pub fn new(search: &Search<'_>, group: &'a Group, mut above: Vec<Expr>) -> Self {
+    pub fn new(search: &Search<'_>, group: &'a Group, mut above: Vec<Expr>, is_unordered: bool) -> Self {
         let mut graph = Graph::default();
         let mut conditions = Vec::new();
         graph.gather(group, &mut conditions, &mut (ItemSet::BITS - 1));
@@ -84,7 +84,7 @@ impl<'a> Graph<'a> {
         let is_fixed = |item: &Item<'_>| {
             let group = item.group;
             group.traits.has(Traits::VOLATILE)
-                || (!item.is_test() && ((only_filters && group.is_sorted()) || may_be_endless(group)))
+                || (!item.is_test() && ((only_filters && !is_unordered && group.is_sorted()) || may_be_endless(group)))
         };
         graph.keeps_filtered_order = graph.items.iter().any(is_fixed);
         if !graph.keeps_filtered_order {
