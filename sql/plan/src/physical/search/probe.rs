@@ -120,12 +120,15 @@ pub(super) fn assemble(
 ) -> PhysicalPlan {
     let mut probe = take_keys(&whole, defined, &mut conditions);
     let mut inputs = vec![whole];
-    if let Some(Lookup { plan, is_indexed, untested }) = lookup {
+    if let Some(Lookup { plan, is_indexed, mut untested }) = lookup {
         if is_indexed && probe.keys.is_empty() {
             return search.filter(plan, untested);
         }
         probe.is_indexed = is_indexed;
-        inputs.push(plan);
+
+        // The filter above the probe does not repeat the conditions of `whole`.
+        untested.retain(|condition| !conditions.contains(condition));
+        inputs.push(search.filter(plan, untested));
     }
     search.filter(search.build(PhysicalNode::Probe(Box::new(probe)), inputs), conditions)
 }
