@@ -211,6 +211,17 @@ pub(super) fn may_be_endless(group: &Group) -> bool {
     is_recursive && !cte.traits.has(Traits::VOLATILE | Traits::EFFECTS)
 }
 
+/// Whether a group streams the rows of a recursive query, shared or inlined.
+pub(super) fn is_recursion(mut group: &Group) -> bool {
+    while matches!(group.node, LogicalNode::Filter { .. } | LogicalNode::Barrier | LogicalNode::Map { .. }) {
+        group = &group.inputs[0];
+    }
+    match &group.node {
+        LogicalNode::SetOperation(set) => matches!(set.kind, SetKind::Recursive(_)),
+        _ => may_be_endless(group),
+    }
+}
+
 /// Moves the plain comparisons with outer columns to the front, so that they guard the other conditions. PostgreSQL gets
 /// this order by testing the cheapest conditions first.
 pub(super) fn put_selection_first(conditions: &mut [Expr], defined: &Columns) {

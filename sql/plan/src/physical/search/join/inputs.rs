@@ -82,7 +82,10 @@ impl<'a> Inputs<'a> {
             search.plan(item.group, Required { wanted, is_unordered, ..Required::matching(item.local.clone()) }).plan
         };
         let wholes = Vec::from_iter(graph.items.iter().map(plan_whole));
-        let leading = leading_items(graph, &wholes);
+        let leading = match leading_items(graph, &wholes) {
+            0 => limited_recursion(graph, &required),
+            leading => leading,
+        };
 
         let mut inputs = Inputs {
             search,
@@ -360,6 +363,15 @@ fn leading_items(graph: &Graph<'_>, wholes: &[PhysicalPlan]) -> ItemSet {
         }
         leading => leading,
     }
+}
+
+/// The first recursive query, if a limit may be all that ends it. Its hash table would then never be complete.
+fn limited_recursion(graph: &Graph<'_>, required: &Required) -> ItemSet {
+    if required.wanted.is_empty() || !required.order.is_empty() || graph.is_correlated {
+        return 0;
+    }
+    let may_start = |item: &Item<'_>| item.kind == JoinKind::Inner && item.needs == 0;
+    graph.items.iter().position(|item| may_start(item) && probe::is_recursion(item.group)).map_or(0, |at| 1 << at)
 }
 
 /// One row with side effects, such as a new setting or a lock, precedes the scans, as it usually does in PostgreSQL. So do
