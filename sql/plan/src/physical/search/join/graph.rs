@@ -41,6 +41,8 @@ pub(super) struct Condition {
     pub needs: ItemSet,
     /// Set if it equates two of several equal columns.
     class: Option<ColumnId>,
+    /// It may fail, so it also needs the semi and anti joins that filter its items.
+    pub is_guarded: bool,
 }
 
 #[derive(Default)]
@@ -78,6 +80,7 @@ impl<'a> Graph<'a> {
         graph.costly = take(&mut conditions, is_costly).into_iter().map(|expr| graph.condition(expr, None)).collect();
         graph.add_conditions(conditions);
         (0..graph.items.len()).for_each(|position| graph.place_conditions(position, &constants));
+        (0..graph.items.len()).for_each(|position| graph.guard_with(position));
 
         // A filter by EXISTS keeps the order of a sorted subquery, and evaluates no more of its input than is fetched.
         let only_filters = graph.items.iter().skip(1).all(Item::is_test);
@@ -169,7 +172,7 @@ impl<'a> Graph<'a> {
     }
 
     fn condition(&self, expr: Expr, class: Option<ColumnId>) -> Condition {
-        Condition { needs: self.owners_of(&expr.columns()), expr, class }
+        Condition { needs: self.owners_of(&expr.columns()), expr, class, is_guarded: false }
     }
 
     /// The conditions on single items that follow from ORs which may fail. DataFusion has derived those of the other ORs.
@@ -220,10 +223,38 @@ impl<'a> Graph<'a> {
         self.items[position].local = local;
 
         match kind {
-            JoinKind::Inner => {
-                self.conditions.extend(on.into_iter().map(|expr| Condition { expr, needs: own, class: None }))
-            }
+            JoinKind::Inner => self.conditions.extend(on.into_iter().map(|expr| Condition {
+                expr,
+                needs: own,
+                class: None,
+                is_guarded: false,
+            })),
             _ => self.items[position].on = on,
+        }
+    }
+
+    /// A semi or anti join on one item is a filter of that item. Joins that may fail for its rows wait for the filter.
+    fn guard_with(&mut self, position: usize) {
+        let guard = &self.items[position];
+        let filtered = guard.needs;
+        if !guard.is_test() || !filtered.is_power_of_two() || guard.is_dependent || guard.on.iter().any(may_fail) {
+            return;
+        }
+
+        let columns = self.items[filtered.trailing_zeros() as usize].group.defined();
+        let is_unsafe = |expr: &Expr| may_fail(expr) && !is_leakproof(expr, columns);
+        for condition in &mut self.conditions {
+            if condition.needs & filtered != 0 && condition.needs != filtered && is_unsafe(&condition.expr) {
+                condition.needs |= 1 << position;
+                condition.is_guarded = true;
+            }
+        }
+        for item in self.items.iter_mut().filter(|item| item.needs & filtered != 0) {
+            let is_unsafe_within =
+                item.is_dependent && (item.local.iter().any(is_unsafe) || item.group.any_expr(is_unsafe));
+            if is_unsafe_within || item.on.iter().any(is_unsafe) {
+                item.needs |= 1 << position;
+            }
         }
     }
 
@@ -252,7 +283,7 @@ impl<'a> Graph<'a> {
         if !keys.is_empty() {
             for expr in on {
                 let needs = self.owners_of(&expr.columns()) | 1 << position;
-                self.conditions.push(Condition { expr, needs, class: None });
+                self.conditions.push(Condition { expr, needs, class: None, is_guarded: false });
             }
             self.items[position].distinct_keys = Some(keys);
         }

@@ -108,8 +108,8 @@ impl<'a> Inputs<'a> {
     /// The position in `sides` of an item that is joined to `left`.
     pub fn side(&mut self, item: usize, left: ItemSet) -> usize {
         // The graph has a semi join's conditions only for the orders that start from its right side.
-        let ready =
-            if self.graph.items[item].is_test() { Vec::new() } else { self.graph.ready(left | 1 << item, &[left]) };
+        let mut ready = self.graph.ready(left | 1 << item, &[left]);
+        ready.retain(|at| !self.graph.items[item].is_test() || self.graph.conditions[*at].is_guarded);
         let key = (item, ready);
         if let Some(known) = self.known_sides.get(&key) {
             return *known;
