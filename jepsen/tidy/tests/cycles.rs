@@ -21,7 +21,7 @@ const KNOWN_CYCLES: &[&str] = &[
     "raft-groups::group::{peer, snapshot}",
     "raft-groups::wal::{group_log, queue}",
     "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
-    "sql-bind::tree::{access, constraints, eval, expr, rel}",
+    "sql-bind::tree::{constraints, eval, expr, pruning, rel}",
     "sql-parser::grammar::{call, expression}",
     "sql-session::session::{plan, prepared, utility}",
 ];
