@@ -94,7 +94,9 @@ fn is_total(expr: &Expr) -> bool {
                 takes(PgType::is_string) && matches!(pattern.op, Op::Const(_) | Op::Param(_))
             }
             ("->" | "->>" | "#>" | "#>>" | "?" | "jsonb_typeof", [value, ..]) => value.ty.base == PgType::Jsonb,
-            ("@>" | "<@" | "&&", _) => takes(|ty| ty == PgType::Jsonb || ty.element().is_some_and(PgType::is_string)),
+            ("@>" | "<@" | "&&", _) => takes(|ty| {
+                ty == PgType::Jsonb || ty.element().is_some_and(|element| element.is_string() || element.is_integer())
+            }),
             ("@@", _) => takes(|ty| matches!(ty, PgType::TsVector | PgType::TsQuery)),
             _ => expr.as_sort_key().is_some(),
         },

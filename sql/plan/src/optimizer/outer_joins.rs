@@ -3,6 +3,7 @@
 //! By itself the rule sees only a filter directly above a join. It would need a pass for each join of a chain, and miss the
 //! conditions of the joins above.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -41,6 +42,9 @@ impl ReduceOuterJoins {
         above: &[&LogicalExpr],
         config: &dyn OptimizerConfig,
     ) -> Result<LogicalPlan> {
+        let renamed = below_aliases(&plan, above)?;
+        let above = &renamed.as_ref().map_or_else(|| above.to_vec(), |renamed| renamed.iter().collect())[..];
+
         // Filters and projections pass conditions on as inner joins do. Other nodes pass none, like full joins.
         let (kind, own) = match &mut plan {
             LogicalPlan::Filter(filter) => (JoinType::Inner, vec![filter.predicate.clone()]),
@@ -92,6 +96,26 @@ impl ReduceOuterJoins {
         }
         Ok((JoinType::Inner, own))
     }
+}
+
+/// The conditions in terms of a projection's input, if it renames columns, as that of an inlined WITH query does.
+fn below_aliases(plan: &LogicalPlan, above: &[&LogicalExpr]) -> Result<Option<Vec<LogicalExpr>>> {
+    let LogicalPlan::Projection(projection) = plan else { return Ok(None) };
+    let sources = BTreeMap::from_iter(projection.expr.iter().filter_map(|value| match value {
+        LogicalExpr::Alias(alias) if matches!(*alias.expr, LogicalExpr::Column(_)) => Some((&alias.name, &*alias.expr)),
+        _ => None,
+    }));
+    if sources.is_empty() {
+        return Ok(None);
+    }
+
+    let rename = |part: LogicalExpr| match &part {
+        LogicalExpr::Column(column) if let Some(source) = sources.get(&column.name) => {
+            Ok(Transformed::yes((*source).clone()))
+        }
+        _ => Ok(Transformed::no(part)),
+    };
+    above.iter().map(|condition| Ok(Some((*condition).clone().transform_up(rename)?.data))).collect()
 }
 
 fn reduced_type(join: &Join, above: &[&LogicalExpr], config: &dyn OptimizerConfig) -> Result<JoinType> {

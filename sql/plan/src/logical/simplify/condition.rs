@@ -1,9 +1,12 @@
 //! The rewrites that are valid only in a condition, where NULL means the same as FALSE.
 
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
 use shortcuts::Shortcut;
 use sql_bind::tree::{Columns, Comparison, Expr, Op, Traits};
 use sql_error::stack::level;
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, compare_sql};
 
 use super::{Simplifier, connective, derive_traits, is_not_null, is_null};
 use crate::logical::fallible::{has_fallible_constant, may_fail};
@@ -26,7 +29,7 @@ impl Simplifier {
                 _ => conjuncts.push(condition),
             }
         }
-        conjuncts
+        if conjuncts.len() > 1 && contradict(&conjuncts) { vec![Expr::boolean(false)] } else { conjuncts }
     }
 
     /// REQUIRES: its value is simplified.
@@ -63,6 +66,28 @@ impl Simplifier {
             _ => test,
         }
     }
+}
+
+/// Whether conjuncts equate an integer or text column with a constant that another equality or list excludes.
+fn contradict(conjuncts: &[Expr]) -> bool {
+    let allowed = conjuncts.iter().filter_map(|test| {
+        let [key, value] = &test.args[..] else { return None };
+        let values = match test.op {
+            Op::Compare(Comparison::Equal) => std::slice::from_ref(value.as_const()?),
+            Op::In { .. } => value.as_const()?.elements(),
+            _ => return None,
+        };
+        Some((key.as_column().filter(|_| key.ty.base.is_integer() || key.ty.base == PgType::Text)?, values))
+    });
+
+    let fixed = BTreeMap::from_iter(allowed.clone().filter(|(_, values)| values.len() == 1));
+    let differ = |one: &Datum, other: &Datum| {
+        one.natural_type() == other.natural_type() && compare_sql(one, other).is_some_and(Ordering::is_ne)
+    };
+    let is_excluded = |(id, values): (_, &[Datum])| {
+        fixed.get(&id).is_some_and(|only| values.iter().all(|value| differ(value, &only[0])))
+    };
+    !conjuncts.iter().any(Expr::is_volatile) && allowed.into_iter().any(is_excluded)
 }
 
 /// Splits an AND that was not written as one. Conjuncts move separately, so it also stays whole if a part that may fail could

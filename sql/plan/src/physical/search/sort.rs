@@ -84,7 +84,16 @@ pub(super) fn rows_per_run(search: &Search<'_>, plan: &PhysicalPlan, keys: &[Ord
 
 fn cheapest(search: &Search<'_>, group: &Group, required: Required) -> PhysicalPlan {
     let Some(ordered) = from_input_order(search, group, &required) else { return full(search, group, required) };
+    unless_sorting_is_cheaper(search, group, required, ordered)
+}
 
+/// The `ordered` plan, or one that sorts all rows.
+pub(super) fn unless_sorting_is_cheaper(
+    search: &Search<'_>,
+    group: &Group,
+    required: Required,
+    ordered: PhysicalPlan,
+) -> PhysicalPlan {
     // The planner of a single table has already compared its indexes.
     let margin = if required.wanted.is_empty() { 0.0 } else { SAVED_COST_MIN };
     let cost = ordered.cost_of(required.wanted_rows()) - margin;

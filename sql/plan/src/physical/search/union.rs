@@ -107,7 +107,10 @@ fn merge(
 ) -> PhysicalPlan {
     let mut inputs = Vec::new();
     for ((branch, stream), sources) in branches.iter().zip(streams).zip(&mut node.sources) {
-        let ordered = stream.unwrap_or_else(|| sort::full(search, branch.group, branch.required.clone()));
+        let ordered = match stream {
+            Some(stream) => sort::unless_sorting_is_cheaper(search, branch.group, branch.required.clone(), stream),
+            None => sort::full(search, branch.group, branch.required.clone()),
+        };
         let (input, keys) = sort::with_key_columns(search, ordered, &branch.required.order);
         if inputs.is_empty() {
             node.merge_order =
