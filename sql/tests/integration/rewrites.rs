@@ -66,3 +66,23 @@ fn rewrites_save_reads_and_keep_guards() {
         }
     });
 }
+
+/// SQL does not promise this order, and forced shortcuts change it, so the corpus cannot test it.
+#[test]
+fn in_keeps_the_order_of_a_sorted_subquery_beside_a_left_join() {
+    in_runtime(async {
+        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        for statement in [
+            "CREATE TABLE ranked (id int PRIMARY KEY, score int)",
+            "INSERT INTO ranked SELECT g, -g FROM generate_series(1, 300) g",
+            "ANALYZE ranked",
+        ] {
+            run(&mut session, statement).await.expect(statement);
+        }
+
+        let query = "SELECT s.id FROM (SELECT * FROM ranked ORDER BY score) s LEFT JOIN ranked b ON b.id = s.score
+            WHERE s.id IN (SELECT id FROM ranked WHERE id < 4) AND coalesce(b.score, 1) > 0";
+        assert_eq!(run(&mut session, query).await.expect(query), [3, 2, 1].map(|id| [sql::types::Datum::Int4(id)]));
+    });
+}

@@ -136,6 +136,10 @@ shortcuts! {
     LimitPushdown = "limit-pushdown",
     /// An expensive join is ordered by dynamic programming.
     JoinOrderSearch = "join-order-search",
+    /// A semi join starts from its subquery.
+    ReversedSemiJoins = "reversed-semi-joins",
+    /// The keys of outer rows are looked up within a view or subquery that joins, groups or unites tables.
+    DerivedLookups = "derived-lookups",
     /// Partitions and generated regions that the conditions exclude are not read.
     PartitionPruning = "partition-pruning",
     /// Conditions are served by a secondary index.

@@ -6,6 +6,7 @@
 //! A hash table evaluates expressions for rows that nobody asks for, under the settings of one moment. Where that could show,
 //! the probe has the second plan even without an index, and the executor falls back to it.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{Columns, Comparison, Expr, Node, Op, SetKind, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
@@ -175,7 +176,7 @@ fn may_pass_keys(search: &Search<'_>, group: &Group, conditions: &[Expr]) -> boo
         has_table |= matches!(part.node, LogicalNode::Scan(_) | LogicalNode::System { .. });
         has_lock |= matches!(part.node, LogicalNode::Lock { .. });
     });
-    has_table && !has_lock
+    has_table && !has_lock && (unfiltered(group).inputs.is_empty() || Shortcut::DerivedLookups.is_taken())
 }
 
 /// Whether outer columns narrow each scan that drives a plan.

@@ -3,6 +3,7 @@
 //! The right side of a left, semi or anti join is one item, which acts on each row of the others by itself. Like a LATERAL
 //! item, it can therefore be joined at any time after the items that it refers to.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op, Traits};
 use sql_error::stack::level;
 
@@ -83,14 +84,17 @@ impl<'a> Graph<'a> {
         (0..graph.items.len()).for_each(|position| graph.guard_with(position));
 
         // A filter by EXISTS keeps the order of a sorted subquery, and evaluates no more of its input than is fetched.
-        let only_filters = graph.items.iter().skip(1).all(Item::is_test);
+        let only_filters = graph.items.iter().skip(1).all(|item| item.is_test() || item.kind == JoinKind::Left);
         let is_fixed = |item: &Item<'_>| {
             let group = item.group;
             group.traits.has(Traits::VOLATILE)
-                || (!item.is_test() && ((only_filters && !is_unordered && group.is_sorted()) || may_be_endless(group)))
+                || (!item.is_test()
+                    && ((only_filters && item.kind == JoinKind::Inner && !is_unordered && group.is_sorted())
+                        || may_be_endless(group)))
         };
         graph.keeps_filtered_order = graph.items.iter().any(is_fixed);
-        if !graph.keeps_filtered_order {
+        let has_semi_join = graph.items.iter().any(|item| item.kind == JoinKind::Semi);
+        if has_semi_join && !graph.keeps_filtered_order && Shortcut::ReversedSemiJoins.is_taken() {
             (0..graph.items.len()).for_each(|position| graph.allow_driving(search, position));
         }
         graph
