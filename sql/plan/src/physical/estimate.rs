@@ -82,6 +82,8 @@ impl<'a> Estimator<'a> {
         match &plan.node {
             PhysicalNode::Unit | PhysicalNode::WorkTable { .. } => 1.0,
             PhysicalNode::Scan(scan) => rows_read(scan),
+            // It has several rows for each relation, so a join should rather start from those.
+            PhysicalNode::System { table, .. } if table.name == "pg_attribute" => TABLE_ROWS,
             PhysicalNode::System { .. } => SYSTEM_ROWS,
             PhysicalNode::Values { rows, .. } => rows.len() as f64,
             PhysicalNode::Functions { calls, .. } => {
@@ -173,7 +175,7 @@ fn guess_rows(scan: &Scan, path: &Path) -> f64 {
     rows * OTHER.powi(path.bounds.iter().filter(|bound| !matches!(bound, Bound::NotNull)).count() as i32)
 }
 
-/// The rows that a filtered system table builds, if a condition equates one of its lookup columns with such a value.
+/// The rows that a filtered system table builds, if a condition equates one of its lookup columns with such a value or list.
 pub(crate) fn system_lookup_rows(plan: &PhysicalPlan, is_such: impl Fn(&Expr) -> bool) -> Option<f64> {
     let (conditions, source) = plan.unfiltered();
     let PhysicalNode::System { table, first } = source.node else { return None };
@@ -186,9 +188,16 @@ pub(crate) fn system_lookup_rows(plan: &PhysicalPlan, is_such: impl Fn(&Expr) ->
         (!value.uses(|id| position(id).is_some()) && is_such(value)).then_some(rows)
     };
     let equalities = conditions.iter().filter(|condition| condition.op == Op::Compare(Comparison::Equal));
+    let lists = conditions.iter().filter(|condition| matches!(condition.op, Op::In { .. })).filter_map(
+        |Expr { args, .. }| {
+            let length = args[1].as_const().map_or(INDEXED_ROWS, |list| list.elements().len() as f64);
+            Some((rows((&args[0], &args[1]))? * length).min(SYSTEM_ROWS))
+        },
+    );
     equalities
         .flat_map(|Expr { args, .. }| [(&args[0], &args[1]), (&args[1], &args[0])])
         .filter_map(rows)
+        .chain(lists)
         .reduce(f64::min)
 }
 
