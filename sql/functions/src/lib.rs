@@ -68,6 +68,7 @@ pub use information_schema::{Sizes, interval_fields};
 pub use letters::Letters;
 pub use like::like_prefix;
 pub use polymorphic::Polymorphism;
+pub use regexp::is_valid_regex;
 pub use registry::{FunctionContext, Resolved, Rows};
 pub use resolve::{
     choose_routine, exists, is_absent, no_function, not_unique, range_constructor, resolve, resolve_variadic,

@@ -76,6 +76,12 @@ pub(super) fn is_match(letters: Letters, text: &str, pattern: &str, flags: &str)
     compiled(letters, pattern, flags)?.is_match(text)
 }
 
+/// Whether a pattern is known to compile. A long one is not examined.
+pub fn is_valid_regex(pattern: &str) -> bool {
+    const EXAMINED_BYTES_MAX: usize = 256;
+    pattern.len() <= EXAMINED_BYTES_MAX && compiled(Letters::default(), pattern, "").is_ok()
+}
+
 fn global_is_refused(function: &str, flags: &str) -> Result<(), SqlError> {
     match flags.contains('g') {
         true => Err(SqlError::new("22023", format!("{function}() does not support the \"global\" option"))),

@@ -109,7 +109,7 @@ fn may_reject_pattern(expr: &Expr) -> bool {
     let text = pattern.as_const().and_then(Datum::as_str);
     match function.name {
         "~~" | "~~*" => text.is_none_or(|text| text.ends_with('\\')),
-        "~" | "~*" => text.is_none_or(|text| text.contains(['\\', '(', ')', '[', '{', '*', '+', '?'])),
+        "~" | "~*" => !text.is_some_and(sql_functions::is_valid_regex),
         _ => false,
     }
 }
