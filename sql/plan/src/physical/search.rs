@@ -37,8 +37,8 @@ use crate::logical::{Context, LogicalNode};
 /// After this many requests, the search stops comparing alternatives. Nested choices would take exponential time.
 const REQUESTS_MAX: usize = 20_000;
 
-/// So many requests for one limit show such growth early: its plan hardly depends on the request.
-const LIMIT_REQUESTS_MAX: usize = 64;
+/// So many requests for one limit or aggregate show such growth early: its plan hardly depends on the request.
+const NODE_REQUESTS_MAX: usize = 64;
 
 /// The state of the search for one query, subquery or WITH query.
 pub(crate) struct Search<'a> {
@@ -64,7 +64,9 @@ impl<'a> Search<'a> {
         checkpoint::step();
         self.requests.set(self.requests.get() + 1);
         group.requests.set(group.requests.get() + 1);
-        if matches!(group.node, LogicalNode::Limit { .. }) && group.requests.get() > LIMIT_REQUESTS_MAX {
+        if matches!(group.node, LogicalNode::Limit { .. } | LogicalNode::Aggregate(_))
+            && group.requests.get() > NODE_REQUESTS_MAX
+        {
             self.requests.set(REQUESTS_MAX);
         }
 

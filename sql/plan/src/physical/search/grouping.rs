@@ -66,7 +66,11 @@ pub(super) fn plan(search: &Search<'_>, input: &Group, aggregate: &Aggregate, re
 
 /// Asks the input for an order that keeps each group together, and begins like the required one.
 fn streamed(search: &Search<'_>, input: &Group, aggregate: &Aggregate, required: &Required) -> Option<Planned> {
-    if !Shortcut::StreamingAggregate.select(false, !required.wanted.is_empty(), true) || !search.may_explore() {
+    // Forcing it for every request would double the work at each level of nested groupings.
+    let is_limited = !required.wanted.is_empty();
+    if !Shortcut::StreamingAggregate.select(false, is_limited, is_limited || input.requests.get() == 0)
+        || !search.may_explore()
+    {
         return None;
     }
 
