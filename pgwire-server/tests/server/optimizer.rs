@@ -18,8 +18,9 @@ async fn tpch_conditions_are_pushed_into_table_scans() -> Result<()> {
         let rows = client.query(&format!("EXPLAIN (LOGICAL) {query}"), &[]).await?;
         let plan = Vec::from_iter(rows.iter().map(|row| row.get::<_, &str>(0))).join("\n");
 
-        // Lowering gives a scan no filters: only `push_down_filter` does.
-        assert!(plan.contains("full_filters="), "{name}:\n{plan}");
+        // Lowering gives a scan no filters: only `push_down_filter` does. Q18's only filter is an IN subquery.
+        let expected = if name == "Q18" { "LeftSemi Join" } else { "full_filters=" };
+        assert!(plan.contains(expected), "{name}:\n{plan}");
         assert!(!plan.contains("Pinned") && !plan.contains("DependentJoin"), "{name}:\n{plan}");
     }
 

@@ -101,7 +101,10 @@ impl Lowering<'_> {
         let mut plans = Vec::with_capacity(inputs.len());
         for input in inputs {
             let (plan, below) = level(|| self.tree(input, is_lock))?;
-            subtree.has_groups |= below.has_groups;
+            // The right side of a semi or anti join passes no keys up.
+            let is_tested =
+                !plans.is_empty() && matches!(node, LogicalNode::Join { kind: JoinKind::Semi | JoinKind::Anti, .. });
+            subtree.has_groups |= below.has_groups && !is_tested;
             subtree.projection_depth = subtree.projection_depth.max(below.projection_depth);
             plans.push(plan);
         }
