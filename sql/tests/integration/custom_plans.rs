@@ -78,3 +78,23 @@ fn each_execution_reads_the_time_in_a_text_again() {
         }
     });
 }
+
+#[test]
+fn only_the_selected_partitions_are_locked() {
+    in_runtime(async {
+        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let mut session = session(&node).await;
+        let partitions =
+            String::from_iter((0..20).map(|n| format!("CREATE TABLE p{n} PARTITION OF p FOR VALUES IN ({n});")));
+        for statement in [
+            &format!("CREATE TABLE p (a int) PARTITION BY LIST (a); {partitions}"),
+            "PREPARE put AS INSERT INTO p VALUES ($1)",
+            "BEGIN; SELECT a FROM p WHERE a = 3; EXECUTE put(4)",
+        ] {
+            run(&mut session, statement).await.expect(statement);
+        }
+
+        let locked = "SELECT DISTINCT relname::text FROM pg_locks JOIN pg_class ON oid = relation WHERE relispartition ORDER BY 1";
+        assert_eq!(run(&mut session, locked).await.expect(locked), [[Datum::from("p3")], [Datum::from("p4")]]);
+    });
+}
