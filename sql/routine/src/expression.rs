@@ -139,7 +139,9 @@ impl SimpleExpr {
         let mut binder = Binder::of_statement(functions, statement, &[]).with_variables(Some(&variables));
         let (mut expr, columns) =
             with_room(statement.levels(), || guarded(|| binder.simple_expression(statement))).ok()??;
-        if !Shortcut::SimpleExpressions.is_taken() {
+        // The result of a query would lose the domain, whose functions would then run again.
+        let is_checked = binder.is_checked(&expr) && has_routine_checks(context, &expr.ty);
+        if !is_checked && !Shortcut::SimpleExpressions.is_taken() {
             return None;
         }
 
@@ -149,7 +151,6 @@ impl SimpleExpr {
             Op::Call(function) => draws_random |= function.volatility() >= Volatility::Volatile,
             _ => {}
         });
-        let is_checked = binder.is_checked(&expr) && has_routine_checks(context, &expr.ty);
         let ty = if is_checked { expr.ty.clone() } else { fields_of(context, &columns).ok()?.first()?.ty.clone() };
         let simple = SimpleExpr {
             expr: Deep::new(statement.levels() + binder.view_levels, expr),
