@@ -1,6 +1,5 @@
 //! Which executions get a plan for their values, and what that plan reads.
 
-use sql::SqlSettings;
 use sql::types::Datum;
 
 use crate::support::{self, in_runtime, run, session};
@@ -35,7 +34,7 @@ const CASES: &[(&str, &str, &str, &str, i64)] = &[
 #[test]
 fn a_generic_plan_serves_only_the_values_that_it_suits() {
     in_runtime(async {
-        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 33, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in SETUP {
             run(&mut session, statement).await.expect(statement);
@@ -61,7 +60,7 @@ fn a_generic_plan_serves_only_the_values_that_it_suits() {
 #[test]
 fn each_execution_reads_the_time_in_a_text_again() {
     in_runtime(async {
-        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 33, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in [
             "CREATE FUNCTION inlined() RETURNS timestamptz LANGUAGE sql AS $$SELECT 'now'::timestamptz$$",
@@ -82,7 +81,7 @@ fn each_execution_reads_the_time_in_a_text_again() {
 #[test]
 fn only_the_selected_partitions_are_locked() {
     in_runtime(async {
-        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 33, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         let partitions =
             String::from_iter((0..20).map(|n| format!("CREATE TABLE p{n} PARTITION OF p FOR VALUES IN ({n});")));

@@ -1,7 +1,5 @@
 //! Queries that an index's order lets stop early. The corpus checks the results of such queries.
 
-use sql::SqlSettings;
-
 use crate::support::{self, in_runtime, run, session};
 
 /// Its statements create the tables.
@@ -34,7 +32,7 @@ const QUERIES: &[(&str, u64)] = &[
 #[test]
 fn queries_read_few_rows() {
     in_runtime(async {
-        let node = support::nodes(1, 31, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 31, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in CORPUS.split("statement ok\n").skip(1).filter_map(|record| record.lines().next()) {
             run(&mut session, statement).await.expect(statement);
@@ -52,7 +50,7 @@ fn queries_read_few_rows() {
 #[test]
 fn an_extreme_locks_all_its_input_rows() {
     in_runtime(async {
-        let node = support::nodes(1, 32, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 32, support::without_sweeps()).await.remove(0);
         let (mut one, mut other) = (session(&node).await, session(&node).await);
         for statement in [
             "CREATE TABLE t (id int PRIMARY KEY)",

@@ -1,6 +1,6 @@
 //! The rows that storage returns for conditions which an index serves.
 
-use sql::{Session, SqlSettings};
+use sql::Session;
 
 use crate::support::{self, in_runtime, run, session};
 
@@ -9,15 +9,15 @@ const CORPUS: &str = include_str!("../corpus/index-conditions.slt");
 
 async fn rows_read(session: &mut Session, query: &str) -> i64 {
     let counter = "SELECT sum(tup_returned)::int8 FROM pg_stat_database";
-    let before = run(session, counter).await.unwrap()[0][0].as_i64().unwrap();
+    let before = run(session, counter).await.expect(counter)[0][0].as_i64().expect("a count");
     run(session, query).await.expect(query);
-    run(session, counter).await.unwrap()[0][0].as_i64().unwrap() - before
+    run(session, counter).await.expect(counter)[0][0].as_i64().expect("a count") - before
 }
 
 #[test]
 fn indexes_limit_the_rows_read() {
     in_runtime(async {
-        let node = support::nodes(1, 32, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 32, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in CORPUS.split("statement ok\n").skip(1).filter_map(|record| record.lines().next()) {
             run(&mut session, statement).await.expect(statement);

@@ -1,6 +1,5 @@
 //! The rows that logical rewrites and the join search save, and the guards that they keep although PostgreSQL does not.
 
-use sql::SqlSettings;
 use sql::types::Datum;
 
 use crate::support::{self, in_runtime, run, session};
@@ -40,7 +39,7 @@ const UNREACHED: &[&str] = &[
 #[test]
 fn rewrites_save_reads_and_keep_guards() {
     in_runtime(async {
-        let node = support::nodes(1, 32, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 32, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in CORPUS.split("statement ok\n").skip(1).filter_map(|record| record.lines().next()) {
             run(&mut session, statement).await.expect(statement);
@@ -71,7 +70,7 @@ fn rewrites_save_reads_and_keep_guards() {
 #[test]
 fn in_keeps_the_order_of_a_sorted_subquery_beside_a_left_join() {
     in_runtime(async {
-        let node = support::nodes(1, 33, SqlSettings::default()).await.remove(0);
+        let node = support::nodes(1, 33, support::without_sweeps()).await.remove(0);
         let mut session = session(&node).await;
         for statement in [
             "CREATE TABLE ranked (id int PRIMARY KEY, score int)",
@@ -83,6 +82,6 @@ fn in_keeps_the_order_of_a_sorted_subquery_beside_a_left_join() {
 
         let query = "SELECT s.id FROM (SELECT * FROM ranked ORDER BY score) s LEFT JOIN ranked b ON b.id = s.score
             WHERE s.id IN (SELECT id FROM ranked WHERE id < 4) AND coalesce(b.score, 1) > 0";
-        assert_eq!(run(&mut session, query).await.expect(query), [3, 2, 1].map(|id| [sql::types::Datum::Int4(id)]));
+        assert_eq!(run(&mut session, query).await.expect(query), [3, 2, 1].map(|id| [Datum::Int4(id)]));
     });
 }

@@ -304,3 +304,8 @@ pub async fn copy_in(session: &mut Session, sql: &str) -> sql::CopyIn {
         other => panic!("{sql} came to {other:?}"),
     }
 }
+
+/// Settings under which no background ANALYZE changes a test's plans.
+pub fn without_sweeps() -> SqlSettings {
+    SqlSettings { dropped_poll_ms: 3_600_000, ..SqlSettings::default() }
+}
