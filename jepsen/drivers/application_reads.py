@@ -155,7 +155,7 @@ def main() -> None:
             comparison = compare(application, requests, arguments)
             compared += comparison.counts["compared"]
             cliffs += len(comparison.cliffs)
-            failures += comparison.counts["wrong"]
+            failures += comparison.counts["wrong"] + (comparison.counts["theirs"] > 0 and not comparison.counts["ours"])
 
     print(f"{compared} statements, {cliffs} cliffs, {failures} wrong answers or failed applications")
     sys.exit(failures > 0 or not compared or 1 - cliffs / compared < REQUIRED_SHARE)

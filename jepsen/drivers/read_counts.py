@@ -1,7 +1,8 @@
 """Runs a statement on Meridian and on PostgreSQL, and compares the answers and the numbers of rows read.
 
 Both numbers come from the cumulative statistics, so they include the reads of functions, triggers and cascades. A row counts when a
-table scan or an index returns it. Meridian also counts the rows that it reads ahead and never uses.
+table scan or an index returns it. Meridian also counts the rows that it reads ahead and never uses. It omits the parent checks of
+foreign keys and the probes of ON CONFLICT, which PostgreSQL counts.
 """
 
 from collections import Counter

@@ -48,7 +48,8 @@ def main() -> None:
     for refusal in comparison.refused[:5]:
         print(f"REFUSED {refusal}")
     print(f"seed {arguments.seed}: {comparison}")
-    has_passed = not comparison.counts["wrong"] if arguments.force else comparison.has_passed()
+    has_timeouts = any(cliff.ours.error for cliff in comparison.cliffs)
+    has_passed = not (comparison.counts["wrong"] or has_timeouts) if arguments.force else comparison.has_passed()
     sys.exit(not has_passed or len(comparison.refused) > arguments.count // 100)
 
 
