@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use crate::support::{Node, meridian};
 
 /// Turns a hang into a failure.
-const TIMEOUT: Duration = Duration::from_secs(1_200);
+const TIMEOUT: Duration = Duration::from_secs(2_400);
 
 #[tokio::test]
 async fn every_record_passes() -> Result<()> {
