@@ -106,6 +106,8 @@ shortcuts! {
     SimpleExpressions = "simple-expressions",
     /// A function that only computes runs on its caller's thread.
     LocalCalls = "local-calls",
+    /// A statement reuses the result of a stable function for equal arguments.
+    CallCache = "call-cache",
     /// A session reuses parsed routine bodies.
     RoutineBodies = "routine-bodies",
     /// A routine reuses the plans of its statements.
@@ -132,6 +134,8 @@ shortcuts! {
     JoinRemoval = "join-removal",
     /// A bound on a row number ends the input of its window.
     WindowRunCondition = "window-run-condition",
+    /// A window aggregate removes the rows that leave its frame, instead of starting again.
+    SlidingFrames = "sliding-frames",
     /// Limits move into sorts, scans and joins.
     LimitPushdown = "limit-pushdown",
     /// An expensive join is ordered by dynamic programming.
@@ -172,6 +176,10 @@ shortcuts! {
     ThreadHandoff = "thread-handoff",
     /// A scan reads growing pages.
     ScanPages = "scan-pages",
+    /// Pages and lookup batches grow slowly while they are about as large as common limits.
+    GradualGrowth = "gradual-growth",
+    /// A join stops reading its first input once the second has proved empty.
+    EmptyJoinStop = "empty-join-stop",
     /// A query delivers its rows in batches.
     ResultBatches = "result-batches",
     /// Many index spans are read as one, and rechecked.
