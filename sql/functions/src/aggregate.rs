@@ -158,11 +158,6 @@ impl AggregateFunction {
         self.kind == Kind::OrderedSet
     }
 
-    /// Whether [`Accumulator::remove`] undoes a row exactly.
-    pub fn can_remove(&self) -> bool {
-        self.kind == Kind::Count || self.sums_integers()
-    }
-
     fn sums_integers(&self) -> bool {
         matches!(self.kind, Kind::Sum | Kind::Average) && self.args[0].base.is_integer()
     }

@@ -20,6 +20,8 @@ pub struct Accumulator {
     count: i64,
     /// The sum of integers.
     integers: i128,
+    /// In a sum of numerics, the terms that have its scale. Without them it would have fewer digits.
+    widest_terms: i64,
     /// The result so far; NULL before the first row.
     value: Datum,
     statistics: Option<Box<Statistics>>,
@@ -53,6 +55,10 @@ impl Accumulator {
             return Ok(());
         }
         self.count += 1;
+        if let (Kind::Sum | Kind::Average, [Datum::Numeric(term)]) = (function.kind, &args[..]) {
+            self.count_scale(term);
+        }
+
         match (function.kind, &mut self.value) {
             (Kind::Count, _) => {}
             (Kind::UserDefined, _) => return Err(SqlError::internal("a user-defined aggregate has no accumulator")),
@@ -128,10 +134,32 @@ impl Accumulator {
         jsonb::build::add(out, &args[args.len() - 1], function.args[args.len() - 1].base, settings)
     }
 
-    /// Takes a row back. REQUIRES: [`AggregateFunction::can_remove`].
-    pub fn remove(&mut self, args: &[Datum]) {
-        self.count -= i64::from(!args.iter().any(Datum::is_null));
-        self.integers -= i128::from(args.first().and_then(Datum::as_i64).unwrap_or(0));
+    /// Takes the oldest row back. Returns false if that cannot be done exactly, and then the accumulator is of no use.
+    pub fn remove(&mut self, function: &AggregateFunction, args: &[Datum]) -> bool {
+        if args.iter().any(Datum::is_null) {
+            return matches!(function.kind, Kind::Count | Kind::Sum | Kind::Average | Kind::Min | Kind::Max);
+        }
+
+        self.count -= 1;
+        match (function.kind, &self.value, args) {
+            (Kind::Count, ..) => true,
+            (_, _, [value]) if function.sums_integers() => {
+                self.integers -= i128::from(value.as_i64().unwrap_or(0));
+                true
+            }
+            (Kind::Sum | Kind::Average, Datum::Numeric(sum), [Datum::Numeric(term)]) if sum.is_finite() => {
+                self.widest_terms -= i64::from(term.scale() == sum.scale());
+                let difference = arithmetic(BinaryOperator::Subtract, &self.value, &args[0]);
+                self.widest_terms > 0 && difference.map(|rest| self.value = rest).is_ok()
+            }
+            (Kind::Min | Kind::Max, extreme, [value]) => compare(value, extreme).is_ne(),
+            _ => false,
+        }
+    }
+
+    fn count_scale(&mut self, term: &Numeric) {
+        let scale = if let Datum::Numeric(sum) = &self.value { sum.scale() } else { 0 };
+        self.widest_terms = if term.scale() > scale { 1 } else { self.widest_terms + i64::from(term.scale() == scale) };
     }
 
     /// The aggregate's value over the rows that were added.
@@ -140,7 +168,7 @@ impl Accumulator {
     }
 
     fn result(self, function: &AggregateFunction) -> Result<Datum, SqlError> {
-        let Accumulator { count, integers, value, statistics, document } = self;
+        let Accumulator { count, integers, value, statistics, document, .. } = self;
         let sum = |value| if function.sums_integers() { Datum::Numeric(Numeric::new(integers, 0)) } else { value };
         if let Some(document) = document {
             return document.finish().map(Datum::Jsonb);

@@ -6,6 +6,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{
     Columns, Expr, FrameBound, FrameUnits, SortKey, UserAggregate, Window, WindowCall, WindowFunction,
 };
@@ -422,15 +423,20 @@ impl<'p> CallState<'p> {
             return run.spend(result.heap_bytes()).map(|()| result.clone());
         }
 
-        let goes_on = frame.start == self.added.start || (function.can_remove() && self.added.contains(&frame.start));
-        if !goes_on || frame.end < self.added.end {
+        let mut departed = self.added.start..frame.start;
+        let mut goes_on = self.added.contains(&frame.start)
+            && frame.end >= self.added.end
+            && (departed.is_empty() || Shortcut::SlidingFrames.is_taken());
+        while goes_on && let Some(row) = departed.next() {
+            goes_on = self.aggregate_input(row, run)?.is_none_or(|args| self.accumulator.remove(function, &args));
+        }
+        if !goes_on {
             (self.accumulator, self.added) = (Accumulator::default(), frame.start..frame.start);
         }
-        for row in (self.added.start..frame.start).chain(self.added.end..frame.end) {
-            match self.aggregate_input(row, run)? {
-                Some(args) if row < frame.start => self.accumulator.remove(&args),
-                Some(mut args) => self.accumulator.add(function, &mut args, &run.running.view.types)?,
-                None => {}
+
+        for row in self.added.end..frame.end {
+            if let Some(mut args) = self.aggregate_input(row, run)? {
+                self.accumulator.add(function, &mut args, &run.running.view.types)?;
             }
         }
         self.added = frame;
