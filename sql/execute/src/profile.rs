@@ -24,27 +24,40 @@ pub(crate) struct PlanStatistics {
     pub flow_failures: BTreeMap<NodeId, String>,
 }
 
-/// A query that a constraint has run for the statement.
+/// The queries that a constraint has run for the statement.
 #[derive(Clone)]
 pub(crate) struct Attached {
+    /// Its OID. Names are unique only within a table.
+    pub constraint: u32,
     pub label: String,
-    pub plan: Arc<QueryPlan>,
+    /// At least one. Each partition has its own.
+    pub plans: Vec<Arc<QueryPlan>>,
     /// The verb, the table and the row count of a referential action.
     pub write: Option<(&'static str, String, u64)>,
 }
 
+impl Attached {
+    pub fn is(&self, constraint: u32, label: &str) -> bool {
+        self.constraint == constraint && self.label == label
+    }
+}
+
 impl Profile {
     /// Shows a constraint's query below the statement.
-    pub fn attach(&self, label: &str, plan: &Arc<QueryPlan>) {
+    pub fn attach(&self, constraint: u32, label: &str, plan: &Arc<QueryPlan>) {
         let mut attached = self.attached.lock();
-        if attached.iter().all(|known| known.plan.id != plan.id) {
-            attached.push(Attached { label: label.to_owned(), plan: plan.clone(), write: None });
+        match attached.iter_mut().find(|known| known.is(constraint, label)) {
+            Some(known) if known.plans.iter().any(|own| own.id == plan.id) => {}
+            Some(known) => known.plans.push(plan.clone()),
+            None => {
+                attached.push(Attached { constraint, label: label.to_owned(), plans: vec![plan.clone()], write: None })
+            }
         }
     }
 
-    /// Counts rows that an action has written. They were found by the last query that was attached with this label.
-    pub fn count_written(&self, label: &str, verb: &'static str, table: &str, rows: u64) {
-        if let Some(attached) = self.attached.lock().iter_mut().rfind(|attached| attached.label == label) {
+    /// Counts rows that an action has written. The queries with this label have found them.
+    pub fn count_written(&self, constraint: u32, label: &str, verb: &'static str, table: &str, rows: u64) {
+        if let Some(attached) = self.attached.lock().iter_mut().find(|known| known.is(constraint, label)) {
             attached.write.get_or_insert_with(|| (verb, table.to_owned(), 0)).2 += rows;
         }
     }

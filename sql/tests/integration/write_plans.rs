@@ -17,6 +17,12 @@ const SCHEMA: &str = "
     CREATE TABLE high PARTITION OF parted FOR VALUES FROM (25) TO (MAXVALUE);
     CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (25);
     INSERT INTO parted SELECT * FROM stock WHERE id < 500;
+    CREATE TABLE owners (id int PRIMARY KEY);
+    CREATE TABLE pets (id int PRIMARY KEY REFERENCES owners ON DELETE CASCADE) PARTITION BY LIST (id);
+    CREATE TABLE cats PARTITION OF pets FOR VALUES IN (1);
+    CREATE TABLE dogs PARTITION OF pets DEFAULT;
+    INSERT INTO owners VALUES (1), (2), (3);
+    INSERT INTO pets TABLE owners;
     INSERT INTO moves VALUES (1, 30), (2, 10), (3, 20), (4, 10)";
 
 /// A statement, parts of its analyzed plan, and the most rows that it may read.
@@ -50,6 +56,12 @@ const PLANS: &[(&str, &[&str], u64)] = &[
         "MERGE INTO stock USING moves ON id = seq WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT VALUES (seq)",
         &["Rows Written: 4", "Lookups: Batched"],
         20,
+    ),
+    ("DELETE FROM owners", &["Delete on pets", "Append (actual rows=3 loops=1)", "on cats", "on dogs"], 6),
+    (
+        "INSERT INTO owners SELECT -rank() OVER (ORDER BY n) FROM (VALUES (1), (2) UNION ALL SELECT -seq FROM moves) v (n) ORDER BY 1",
+        &["rank() OVER (?)", "Sort Key: \"*VALUES*\".column1"],
+        4,
     ),
     ("CREATE TABLE copied AS TABLE moves", &["Insert on copied", "on moves (actual rows=4 loops=1)"], 4),
 ];

@@ -177,14 +177,7 @@ async fn change_referring_rows(
             let mut locked = change.lock_found(running, wanted).await?;
             drop_departed(running, &leaves, keys, rows, found_at, &mut locked)?;
             let (count, changed) = change.apply(running, locked, !shared.is_empty(), &mut held, pending).await?;
-            if let Some(profile) = &running.profile {
-                profile.count_written(
-                    &foreign_key.label(),
-                    if deletes { "DELETE" } else { "UPDATE" },
-                    &table.name,
-                    count,
-                );
-            }
+            foreign_key.count_written(running, if deletes { "DELETE" } else { "UPDATE" }, count);
             for row in changed {
                 let key = match change.rules.hierarchy {
                     Some(_) => change.key_of(row.into_iter().skip(table.columns.len()))?,

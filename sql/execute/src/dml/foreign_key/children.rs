@@ -79,7 +79,7 @@ impl ForeignKey<'_> {
                     found = visit(row_key, key)?;
                     Ok(found.is_some())
                 };
-                Box::pin(leaf.search_table(running, &keys, &mut stops)).await?;
+                Box::pin(leaf.search_table(self, running, &keys, &mut stops)).await?;
             }
 
             if found.is_some() {

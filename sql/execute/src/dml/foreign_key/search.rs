@@ -36,9 +36,10 @@ impl ForeignKey<'_> {
         running.resources.child_searches.get(&self.queries(running, table))
     }
 
-    /// Visits the table's own rows that refer to these keys.
+    /// Visits the table's own rows that refer to these keys. `whole` is this key, or that of its partitioned table.
     pub(super) async fn search_table<'k>(
         &self,
+        whole: &ForeignKey<'_>,
         running: &Running,
         keys: &Keys<'k>,
         visit: &mut Visitor<'_, 'k>,
@@ -48,7 +49,12 @@ impl ForeignKey<'_> {
         // Values must convert under the same settings as the keys did, even if a routine has changed them since.
         let mut running = Running { routines: None, ..running.clone() };
 
-        if let Some(join) = search.of_many.as_ref().filter(|_| lookups.len() > 1) {
+        let join = search.of_many.as_ref().filter(|_| lookups.len() > 1);
+        if let Some(profile) = running.profile.as_ref().filter(|_| !lookups.is_empty()) {
+            profile.attach(whole.descriptor.id, &whole.label(), join.unwrap_or(&search.of_one));
+        }
+
+        if let Some(join) = join {
             let input = running.transition.insert(TransitionRows::new(&running.memory));
             lookups.into_iter().try_for_each(|values| input.push(Some(values), None))?;
             return self.visit_matches(&running, join, keys, visit).await.map(drop);
@@ -71,10 +77,6 @@ impl ForeignKey<'_> {
         keys: &Keys<'k>,
         visit: &mut Visitor<'_, 'k>,
     ) -> Result<bool, SqlError> {
-        if let Some(profile) = &running.profile {
-            profile.attach(&self.label(), plan);
-        }
-
         let mut rows = CheckRows::new(plan, running, ReadKind::Constraint);
         while let Some(page) = rows.next(PAGE_ROWS).await? {
             for row in page {

@@ -9,7 +9,7 @@ use crate::Running;
 use crate::executor::modes::ResolvedModes;
 use crate::executor::{Demand, Execution};
 use crate::profile::Attached;
-use crate::report::{Constants, Guess, PlanNode, Property, modifying};
+use crate::report::{Actual, Constants, Guess, PlanNode, Property, modifying};
 
 /// A statement that is being explained. For EXPLAIN ANALYZE, execute it with a profile between the two calls.
 pub struct Explanation<'p> {
@@ -40,8 +40,10 @@ impl<'p> Explanation<'p> {
         let Explanation { plan, running, constants, .. } = self;
         let mut nodes = self.with_ctes(plan);
 
-        for Attached { label, plan, write } in running.profile.iter().flat_map(|profile| profile.attached()) {
-            let mut query = Explanation { plan: &plan, running, constants, modes: BTreeMap::new() }.tree(&plan);
+        for Attached { label, plans, write, .. } in running.profile.iter().flat_map(|profile| profile.attached()) {
+            let trees =
+                plans.iter().map(|plan| Explanation { plan, running, constants, modes: BTreeMap::new() }.tree(plan));
+            let mut query = appended(trees.collect());
             if let Some((verb, table, rows)) = write {
                 let took = query[0].actual.map(|actual| actual.total * actual.loops).unwrap_or_default();
                 query = modifying(query, verb, &table, Some((took, rows)));
@@ -124,6 +126,26 @@ impl Printer<'_, '_> {
         }
         node
     }
+}
+
+/// Puts several trees that have run below one operator.
+fn appended(mut trees: Vec<Vec<PlanNode>>) -> Vec<PlanNode> {
+    if trees.len() == 1 {
+        return trees.remove(0);
+    }
+
+    let mut append = PlanNode::new("Append");
+    let mut sum = Actual { loops: 1, ..Actual::default() };
+    for top in trees.iter().map(|tree| &tree[0]) {
+        let actual = top.actual.unwrap_or_default();
+        sum.total += actual.total * actual.loops;
+        sum.rows += actual.rows * f64::from(actual.loops);
+        append.guess.total += top.guess.total;
+        append.guess.rows += top.guess.rows;
+        append.guess.width = top.guess.width;
+    }
+    append.actual = Some(sum);
+    [append].into_iter().chain(trees.into_iter().flat_map(|tree| nested(tree, "Member", None))).collect()
 }
 
 /// Makes a tree a child of the top operator.
