@@ -18,6 +18,7 @@
 
 mod aggregate;
 mod buffer;
+mod call_cache;
 mod check;
 mod column_scan;
 mod counters;
@@ -135,6 +136,7 @@ pub struct Execution<'p> {
     work_tables: BTreeMap<ColumnId, Arc<RowBuffer>>,
     /// The settings that `subqueries` and `probes` are valid for, once the statement has changed them.
     cached_for: Option<Arc<SessionBase>>,
+    calls: call_cache::CallCache,
     /// Prefetched index lookups, by scan operator.
     lookups: BTreeMap<NodeId, lookup::LookupCache<'p>>,
     /// The keys that hash joins accept from a scan, by operator.
@@ -183,6 +185,7 @@ impl<'p> Execution<'p> {
             probes: BTreeMap::new(),
             work_tables: BTreeMap::new(),
             cached_for: None,
+            calls: call_cache::CallCache::default(),
             lookups: BTreeMap::new(),
             key_filters: BTreeMap::new(),
             spill_space: OnceLock::new(),

@@ -95,6 +95,7 @@ pub struct Routines {
     pub(crate) rows_requested: Mutex<Option<usize>>,
     has_written: AtomicBool,
     session_calls: AtomicUsize,
+    effects: AtomicUsize,
 }
 
 impl Routines {
@@ -158,7 +159,17 @@ impl Routines {
         self.has_written.load(Ordering::Relaxed)
     }
 
-    /// Notes that one of them may have changed rows.
+    /// Changes whenever a call with the same arguments as before might do something else.
+    pub(crate) fn effects(&self) -> usize {
+        self.effects.load(Ordering::Relaxed)
+    }
+
+    /// Ends the reuse of the results of all calls so far.
+    pub fn note_effects(&self) {
+        self.effects.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Notes that an invocation may have changed rows.
     pub fn note_writes(&self) {
         self.has_written.store(true, Ordering::Relaxed);
     }

@@ -1,5 +1,6 @@
 //! A routine's parsed body, and the cached plans of its statements.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use sql_parser::plpgsql::Program;
 use sql_parser::{Statement, parse, parse_plpgsql};
 use sql_types::Type;
 
-use crate::expression::{Bindings, Evaluator};
+use crate::expression::{BindingCache, Evaluator};
 
 /// Estimated size of syntax trees and plans, per byte of source text.
 pub(crate) const BYTES_PER_SOURCE_BYTE: usize = 100;
@@ -47,7 +48,7 @@ pub(crate) struct Body<P> {
     pub plans: Mutex<Vec<Option<Arc<StatementPlan<P>>>>>,
     /// For the value of each assignment: the target's variable, and the number of name parts that lead to it.
     pub targets: Vec<OnceLock<(usize, usize)>>,
-    bindings: Mutex<Arc<Bindings>>,
+    bindings: BindingCache,
     _hold: Hold,
 }
 
@@ -79,10 +80,15 @@ impl<P> Body<P> {
             program,
             plans: Mutex::new(vec![None; statements.len()]),
             targets: vec![OnceLock::new(); statements.len()],
-            bindings: Mutex::default(),
+            bindings: BindingCache::default(),
             statements,
             _hold: hold,
         }
+    }
+
+    /// Whether any call has reached a volatile simple expression.
+    pub fn has_volatile_expression(&self) -> bool {
+        self.bindings.has_volatile.load(Ordering::Relaxed)
     }
 
     pub fn evaluator(&self, context: Context, settings_version: u64) -> Evaluator<'_> {

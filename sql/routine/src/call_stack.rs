@@ -66,6 +66,8 @@ pub struct CallStack<P> {
     pub transition: Option<Arc<TransitionRows>>,
     /// The number of writing statements that routines have executed.
     pub(crate) writes: u64,
+    /// Counts whatever routines do besides computing values from their arguments, settings and snapshot.
+    pub effects: u64,
     /// The number of calls and loop iterations so far.
     pub(crate) steps: u64,
     pub(crate) timers: CallTimers,
@@ -97,6 +99,7 @@ impl<P> CallStack<P> {
             definition_of: None,
             transition: None,
             writes: 0,
+            effects: 0,
             steps: 0,
             timers: CallTimers::default(),
             variables: None,

@@ -5,7 +5,7 @@
 //! fails to bind, runs as a statement.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ pub(crate) struct SimpleExpr {
 
 /// The bound expressions and declared types of one body.
 #[derive(Default)]
-pub(crate) struct Bindings {
+struct Bindings {
     catalog: Weak<Catalog>,
     settings_version: u64,
     /// By statement; `None` for one that is not a simple expression.
@@ -50,23 +50,26 @@ pub(crate) struct Bindings {
     types: Mutex<BTreeMap<usize, Type>>,
 }
 
+/// What a body keeps between its calls.
+#[derive(Default)]
+pub(crate) struct BindingCache {
+    latest: Mutex<Arc<Bindings>>,
+    /// Set once a volatile expression has been bound.
+    pub has_volatile: AtomicBool,
+}
+
 /// Evaluates the simple expressions of a body in one catalog and with one set of settings.
 pub(crate) struct Evaluator<'a> {
     pub context: Context,
     statements: &'a [Statement],
-    cache: &'a Mutex<Arc<Bindings>>,
+    cache: &'a BindingCache,
     bindings: Arc<Bindings>,
 }
 
 impl<'a> Evaluator<'a> {
     /// Reuses the cached bindings if they are still valid.
-    pub fn new(
-        statements: &'a [Statement],
-        cache: &'a Mutex<Arc<Bindings>>,
-        context: Context,
-        settings_version: u64,
-    ) -> Self {
-        let bindings = cache.lock().clone();
+    pub fn new(statements: &'a [Statement], cache: &'a BindingCache, context: Context, settings_version: u64) -> Self {
+        let bindings = cache.latest.lock().clone();
         let is_valid =
             bindings.catalog.as_ptr() == Arc::as_ptr(&context.catalog) && bindings.settings_version == settings_version;
 
@@ -80,7 +83,7 @@ impl<'a> Evaluator<'a> {
     fn replace_bindings(&mut self, settings_version: u64, expressions: Vec<OnceLock<Option<Arc<SimpleExpr>>>>) {
         let catalog = Arc::downgrade(&self.context.catalog);
         self.bindings = Arc::new(Bindings { catalog, settings_version, expressions, types: Mutex::default() });
-        *self.cache.lock() = self.bindings.clone();
+        *self.cache.latest.lock() = self.bindings.clone();
     }
 
     /// The bound form of a statement, if it is a simple expression, and the context to evaluate it in.
@@ -95,7 +98,11 @@ impl<'a> Evaluator<'a> {
             self.replace_bindings(self.bindings.settings_version, expressions);
         }
 
-        let bind = || SimpleExpr::bind(&self.statements[sql], frame, &self.context);
+        let bind = || {
+            let simple = SimpleExpr::bind(&self.statements[sql], frame, &self.context)?;
+            self.cache.has_volatile.fetch_or(simple.expr.traits.has(Traits::VOLATILE), Ordering::Relaxed);
+            Some(simple)
+        };
         let bound = self.bindings.expressions[sql].get_or_init(bind).as_ref()?;
         let is_current =
             |(variable, ty): &(usize, Type)| has_current_fields(&self.context, frame.value(*variable), ty.base);

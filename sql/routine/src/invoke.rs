@@ -53,6 +53,7 @@ async fn serve_calls<H: Host, T>(
     // The catalog and settings of the local host. They may have changed while a query was suspended.
     let mut local_state = None;
     routines.set_local(None);
+    routines.note_effects();
     loop {
         let (invocation, run_as, reply) = tokio::select! {
             biased;
@@ -63,6 +64,7 @@ async fn serve_calls<H: Host, T>(
         let settings_version = host.state().settings_version;
         let is_function = matches!(invocation, Invocation::Routine(..));
         let writes = host.call_stack().writes;
+        let effects = host.call_stack().effects;
         let outer_tables = host.call_stack().tables_in_use.len();
 
         let was_rechecked = host.call_stack().is_rechecked;
@@ -87,7 +89,11 @@ async fn serve_calls<H: Host, T>(
         if host.call_stack().writes != writes {
             routines.note_writes();
         }
+        if host.call_stack().effects != effects || is_historical {
+            routines.note_effects();
+        }
         if host.state().settings_version != settings_version {
+            routines.note_effects();
             routines.changed_view.publish(host.context().session);
             if is_historical {
                 host.recheck_access(tables).await?;
@@ -98,6 +104,7 @@ async fn serve_calls<H: Host, T>(
             let context = host.context();
             let state = Some((Arc::as_ptr(&context.catalog).addr(), host.state().settings_version));
             if std::mem::replace(&mut local_state, state) != state {
+                routines.note_effects();
                 routines.set_local(Some(Box::new(LocalHost::new(host, context, invoke))));
             }
         }
@@ -236,6 +243,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
         }
 
         let values = run_body(host, &routine, &body, invocation).await;
+        host.call_stack().effects += u64::from(is_tracked || body.has_volatile_expression());
         host.call_stack().transition = outer_transition;
         host.call_stack().computes_index_entry = was_for_index;
         host.call_stack().pop();

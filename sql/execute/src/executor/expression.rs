@@ -224,7 +224,7 @@ impl<'p> Execution<'p> {
                     Box::pin(self.constrain(constraints, values.remove(0))).await
                 }
                 Op::Subquery(subquery) => self.subquery(expr, subquery, values).await,
-                Op::Routine(call) => Ok(self.call_routine(call, &values).await?.pop().unwrap_or_default()),
+                Op::Routine(call) => self.call_scalar(call, &values).await,
                 Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),

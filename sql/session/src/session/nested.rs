@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::Variables;
-use sql_bind::tree::RoutineCall;
+use sql_bind::tree::{Expr, Op, RoutineCall, Traits};
 use sql_catalog::Catalog;
 use sql_catalog::pg_catalog::Context;
 use sql_context::RunAs;
@@ -38,6 +38,8 @@ pub struct NestedPlan {
     /// The same, or its outline.
     prepared: Arc<Planned>,
     catalog: Weak<Catalog>,
+    /// See [`is_repeatable`].
+    is_repeatable: bool,
 }
 
 /// The session state at the start of a block with exception handlers.
@@ -103,6 +105,7 @@ impl Host for Session {
             &error.data_type,
         ];
         let text_bytes = error.message.len() + parts.into_iter().flatten().map(String::len).sum::<usize>();
+        self.calls.effects += 1;
         self.notices_hold.grow(NOTICE_BYTES + text_bytes)?;
         self.notices.push(Notice { severity, error });
         Ok(())
@@ -213,6 +216,10 @@ impl Host for Session {
 
             let nested = NestedStatement { planned, statement, params, fetch, is_volatile };
             let call = super::tracking::NestedCall::begin(self, statement, planned);
+            let is_unobserved =
+                plan.executable.is_repeatable && call.is_none() && !matches!(nested.fetch, Fetch::Cursor(..));
+            self.calls.effects += u64::from(!is_unobserved);
+
             let result = if is_volatile { nested.run_volatile(self).await } else { nested.run(self).await };
             if let Some(call) = call {
                 call.end(self, statement, result.as_ref().ok().map(|result| result.count.unwrap_or(0)));
@@ -238,6 +245,7 @@ impl Host for Session {
     fn run_cursor_statement(&mut self, statement: CursorStatement) -> BoxFuture<'_, Result<StatementResult, SqlError>> {
         Box::pin(async move {
             self.handle().await?.transaction.require_sequential()?;
+            self.calls.effects += 1;
             let outcome = self.use_cursor(&statement).await?;
             result_of(outcome, Fetch::All, &self.memory).await
         })
@@ -288,6 +296,20 @@ fn adopts_newer_catalog(session: &mut Session) -> Result<bool, SqlError> {
     Ok(session.open_handle().pin.committed().version > version)
 }
 
+/// Whether a statement changes nothing, and gives the same rows again at the same snapshot. Its calls are judged separately.
+fn is_repeatable(planned: &Planned) -> bool {
+    let Plan::Rows(query) = &planned.plan else { return false };
+
+    // Reading a sequence is not volatile, but ignores the snapshot.
+    let mut varies = query.traits.has(Traits::VOLATILE | Traits::SYSTEM);
+    let mut visit = |expr: &Expr| expr.walk(&mut |part| varies |= matches!(part.op, Op::Effect(_)));
+    query.outputs.iter().for_each(&mut visit);
+    for root in query.subplans.values().map(|root| &**root).chain([&query.root]) {
+        root.walk_with_subplans(&query.subplans, &mut |operator| operator.node.for_each_expr(&mut visit));
+    }
+    !varies && planned.query_writes.is_none() && query.ctes.is_empty()
+}
+
 impl NestedPlan {
     async fn make(
         session: &mut Session,
@@ -314,7 +336,12 @@ impl NestedPlan {
             tables: planned.tables.clone(),
             may_write: write_command.is_some() || (is_utility && planned.may_change_rows(statement)),
             write_command,
-            executable: NestedPlan { prepared: planned.clone(), planned, catalog },
+            executable: NestedPlan {
+                is_repeatable: is_repeatable(&planned),
+                prepared: planned.clone(),
+                planned,
+                catalog,
+            },
         }))
     }
 
@@ -337,6 +364,7 @@ impl NestedPlan {
 
         let mut plan = Arc::unwrap_or_clone(latest);
         plan.tables.clone_from(&planned.tables);
+        plan.executable.is_repeatable = is_repeatable(&planned);
         plan.executable.planned = planned;
         Ok(Arc::new(plan))
     }
