@@ -39,6 +39,8 @@ fn explain_shows_the_engine_that_runs_for_the_given_parameters() {
 
         for (query, engines) in [
             ("SELECT k FROM t WHERE id = 5", &["Point Read"][..]),
+            ("SELECT json_build_object('k', concat(k, id)) FROM t WHERE id = 5", &["Point Read"]),
+            ("SELECT repeat('x', k) FROM t WHERE id = 5", &[]),
             ("SELECT k FROM t LIMIT 5", &[]),
             ("SELECT k, count(*) FROM t GROUP BY k ORDER BY k", &["DataFusion", "DataFusion"]),
             ("SELECT (SELECT sum(k) FROM t)", &["DataFusion"]),
@@ -50,6 +52,28 @@ fn explain_shows_the_engine_that_runs_for_the_given_parameters() {
                 assert_eq!(explained(&mut session, &statement, "Engine").await, engines, "{statement}");
             }
         }
+    });
+}
+
+#[test]
+fn constant_and_repeated_calls_are_evaluated_once() {
+    with_session(async |mut session| {
+        let query = "SELECT FROM t WHERE k = strpos('abc', 'c')";
+        assert_eq!(explained(&mut session, query, "Filter").await, ["(t.k = 3)"]);
+
+        let function = "CREATE FUNCTION k_of(int) RETURNS int STABLE LANGUAGE plpgsql
+            AS 'BEGIN RETURN (SELECT k FROM t WHERE id = $1); END'";
+        run(&mut session, function).await.expect(function);
+        let query = "ANALYZE SELECT k_of(g % 3) FROM generate_series(1, 300) g";
+        assert_eq!(explained(&mut session, query, "Rounds").await, ["4"], "all calls but the first are cached");
+    });
+}
+
+#[test]
+fn a_join_reads_a_row_with_a_constant_key_once() {
+    with_session(async |mut session| {
+        let query = "ANALYZE SELECT k FROM generate_series(1, 5) g LEFT JOIN t ON id = 3 LIMIT 4";
+        assert_eq!(explained(&mut session, query, "Rounds").await, ["1"]);
     });
 }
 

@@ -1,5 +1,6 @@
 //! How many rows of a query are needed. Rows that nobody asks for must cause neither effects nor errors.
 
+use shortcuts::Shortcut;
 use sql_bind::tree::{JoinKind, LockPhase, Traits};
 use sql_plan::QueryPlan;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan};
@@ -25,7 +26,7 @@ impl Demand {
 /// The size of the next page or batch, after one of so many rows was not enough. It grows more slowly in the range of common
 /// limits, which are mostly missed by a few rows, because the excess multiplies through each join.
 pub(super) fn next_batch_rows(rows: u64) -> u64 {
-    rows.saturating_mul(if (8..128).contains(&rows) { 2 } else { 4 })
+    rows.saturating_mul(if Shortcut::GradualGrowth.is_taken_if((8..128).contains(&rows)) { 2 } else { 4 })
 }
 
 /// Whether computing a query's rows may change anything.

@@ -1,7 +1,7 @@
 //! Joins: a loop over the left rows, and for each a probe that finds the right ones.
 //!
 //! A probe does not know how often it will be asked, nor how large its table is. With an index it begins by looking each key up; from
-//! [`LOOKUPS_ALONE`] on it also reads as many rows into a hash table each time as the look-up costs, and uses that once it is
+//! [`LOOKUPS_ALONE`] on it may also read as many rows into a hash table each time as the look-up costs, and uses that once it is
 //! whole. Whichever way would have been the better one, it takes a small multiple of that. A unique key that is found in the
 //! partial table needs no lookup.
 //!
@@ -80,6 +80,7 @@ impl<'p> Operator<'p> for NestedLoop<'p> {
                     if is_new
                         && matches!(self.kind, JoinKind::Inner | JoinKind::Semi)
                         && only_reads(&self.rel.inputs[0])
+                        && Shortcut::EmptyJoinStop.is_taken()
                     {
                         return Ok(false);
                     }
@@ -184,8 +185,8 @@ pub(super) struct ProbeState<'p> {
     /// How much work may go into its table, and how much has.
     allowed: usize,
     steps: usize,
-    /// The estimated work for the whole table, once it is needed.
-    expected_steps: Option<usize>,
+    /// The estimated rows of the whole table, once they are needed.
+    expected_rows: Option<usize>,
     building: Option<Box<(HashTable, Cursor<'p>)>>,
     built: Option<Arc<HashTable>>,
 }
@@ -202,7 +203,7 @@ impl<'p> ProbeState<'p> {
             prefetched: 0,
             allowed: 0,
             steps: 0,
-            expected_steps: None,
+            expected_rows: None,
             building,
             built: None,
         }
@@ -225,10 +226,13 @@ impl<'p> ProbeState<'p> {
     /// The work on a hash table that the lookups so far justify.
     fn earned_steps(&mut self, rel: &PhysicalPlan, probe: &Probe, run: &Execution<'_>) -> usize {
         if !probe.is_indexed {
-            // The first time may be the only one. Groups and system tables are computed whole either way.
+            // The first time may be the only one. Single rows, groups and system tables are read whole either way.
             let is_first = rel.inputs.len() == 2 && self.asked == 1;
-            let is_whole =
-                || has_groups(&rel.inputs[1]) || matches!(source_of(&rel.inputs[0]).node, PhysicalNode::System { .. });
+            let is_whole = || {
+                rel.inputs[0].as_scan().is_some_and(|scan| scan.access.is_point(&scan.table))
+                    || has_groups(&rel.inputs[1])
+                    || matches!(source_of(&rel.inputs[0]).node, PhysicalNode::System { .. })
+            };
             return if is_first && !is_whole() { 0 } else { usize::MAX };
         }
 
@@ -250,24 +254,26 @@ impl<'p> ProbeState<'p> {
             return if is_earned && self.asked > 1 { usize::MAX } else { 0 };
         }
 
-        if self.prefetched > 0 {
-            self.prefetched -= 1;
-            self.allowed += STEPS_A_ROW * ROWS_A_BATCHED_LOOKUP;
-            // A partial table saves no batched lookups, so it is started only once it is likely to be finished.
-            let expected = || STEPS_A_ROW * analyzed_rows(&rel.inputs[0]) as usize;
-            // A part of an index conflicts with few writers, so it may be read sooner than a whole table.
-            let is_narrow = matches!(&source.node, PhysicalNode::Scan(scan)
-                if scan.statistics.is_some() && scan.access.paths.iter().all(|path| !path.is_whole()));
-            let alone = if is_narrow { LOOKUPS_ALONE } else { BATCHED_LOOKUPS_ALONE };
-            if self.asked < alone || self.allowed < *self.expected_steps.get_or_insert_with(expected) {
-                return 0;
-            }
-        } else if self.asked <= LOOKUPS_ALONE {
-            return 0;
-        } else {
-            self.allowed += STEPS_A_ROW * ROWS_A_LOOKUP;
+        let is_batched = self.prefetched > 0;
+        self.prefetched = self.prefetched.saturating_sub(1);
+        let (each, all) = (source_of(&rel.inputs[1]).rows, source.rows);
+        if is_batched || self.asked > LOOKUPS_ALONE {
+            let rows = if is_batched { ROWS_A_BATCHED_LOOKUP } else { ROWS_A_LOOKUP };
+            self.allowed = self.allowed.saturating_add(STEPS_A_ROW * rows.max(each as usize));
         }
-        self.allowed.saturating_sub(self.steps)
+        if self.asked < LOOKUPS_ALONE {
+            return 0;
+        }
+
+        // A partial table saves few lookups, so it is started only once it is likely to be finished.
+        let rows = *self.expected_rows.get_or_insert_with(|| analyzed_rows(&rel.inputs[0]) as usize);
+        // A part of an index conflicts with few writers, so it may be read sooner than a whole table.
+        let is_narrow = matches!(&source.node, PhysicalNode::Scan(scan)
+            if scan.statistics.is_some() && scan.access.paths.iter().all(|path| !path.is_whole()));
+        // So may a table whose rows the lookups have probably all read.
+        let are_repeating = self.asked as f64 * each > all;
+        let is_early = is_batched && !is_narrow && !are_repeating && self.asked < BATCHED_LOOKUPS_ALONE;
+        if is_early || self.allowed / STEPS_A_ROW < rows { 0 } else { self.allowed.saturating_sub(self.steps) }
     }
 
     async fn build(

@@ -3,6 +3,8 @@
 //! An entry is keyed by the values that its spans were computed from. A wrong prediction therefore wastes a read, and
 //! cannot change a result.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use sql_context::memory::{Account, PIECE_BYTES};
@@ -37,6 +39,8 @@ pub(in crate::executor) struct LookupCache<'p> {
     /// Since the last fetch: the lookups opened, and those that read beyond their page.
     opened: usize,
     overruns: usize,
+    /// The lookups that have read beyond their page. If one does so again, its page grows.
+    outgrown: BTreeSet<usize>,
     /// Whether one scan has been serving most lookups with adjacent spans.
     shares_scans: bool,
     /// Its spans depend on settings too: a setting may prune its partition, and the time zone rounds a value to a date.
@@ -61,6 +65,7 @@ impl<'p> LookupCache<'p> {
             current: None,
             opened: 0,
             overruns: 0,
+            outgrown: BTreeSet::new(),
             shares_scans: true,
             account: run.account.clone(),
         }
@@ -102,10 +107,14 @@ impl<'p> LookupCache<'p> {
     /// Called when a lookup needs more than its page, for example because a condition rejected its first rows.
     pub async fn note_overrun(&mut self, account: Option<Arc<Account>>) -> Result<()> {
         let Some(position) = self.current.take() else { return Ok(()) };
+        self.account = account;
+        if !self.outgrown.insert(position) && self.bytes < EXTENDED_BYTES_MAX {
+            return self.extend_pages(position..position + 1).await.map(drop);
+        }
+
         self.overruns += 1;
         if self.overruns * OPENED_PER_OVERRUN >= self.opened && self.bytes < EXTENDED_BYTES_MAX {
-            self.account = account;
-            self.extend_pages(position + 1).await?;
+            self.extend_pages(position + 1..self.readers.len()).await?;
         }
         Ok(())
     }
@@ -123,6 +132,7 @@ impl<'p> LookupCache<'p> {
         self.account.clone_from(&run.account);
         if self.bytes >= CACHE_BYTES_MAX {
             self.positions.clear();
+            self.outgrown.clear();
             self.readers.clear();
             aside(self.account.as_deref(), || self.pages.clear());
             self.bytes = 0;
@@ -138,19 +148,20 @@ impl<'p> LookupCache<'p> {
 
     /// Reads the first pages of the added lookups. Returns their size.
     pub(super) async fn fetch(&mut self) -> Result<usize> {
-        self.extend_pages(self.pages.len()).await
+        self.extend_pages(self.pages.len()..self.readers.len()).await
     }
 
-    async fn extend_pages(&mut self, first: usize) -> Result<usize> {
+    async fn extend_pages(&mut self, lookups: Range<usize>) -> Result<usize> {
         (self.current, self.opened, self.overruns) = (None, 0, 0);
         let account = self.account.as_deref();
         let pages =
-            aside_async(account, Reader::next_pages(&mut self.readers[first..], &mut self.shares_scans)).await?;
+            aside_async(account, Reader::next_pages(&mut self.readers[lookups.clone()], &mut self.shares_scans))
+                .await?;
 
         let bytes = pages.iter().flatten().map(|row| size_of::<KeyValue>() + row.value.len()).sum();
         aside(account, || {
             self.pages.resize_with(self.readers.len(), Vec::new);
-            for (kept, page) in self.pages[first..].iter_mut().zip(pages) {
+            for (kept, page) in self.pages[lookups].iter_mut().zip(pages) {
                 if kept.is_empty() { *kept = page } else { kept.extend(page) }
             }
         });
