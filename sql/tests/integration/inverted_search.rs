@@ -8,7 +8,7 @@ use clock::Tasks;
 use kv::api::{BatchRequest, BatchResponse, KvError, ResponseKind, Sender};
 use sql::SqlSettings;
 
-use crate::support::{in_runtime, nodes, nodes_behind, run, session};
+use crate::support::{CLOSED_GATE, in_runtime, nodes, nodes_behind, run, session, without_sweeps};
 
 /// Counts the keys that scans return and that gets ask for.
 struct Counting(Arc<dyn Sender>, Arc<AtomicUsize>);
@@ -116,6 +116,24 @@ fn brin_and_gist_read_few_keys() {
             keys.store(0, Ordering::Relaxed);
             assert_eq!(run(&mut a, statement).await.expect(statement).len(), rows, "{statement}");
             assert!(keys.load(Ordering::Relaxed) < 200, "{statement}: {keys:?} keys");
+        }
+    });
+}
+
+#[test]
+fn common_terms_are_counted_only_once_all_nodes_know_them() {
+    in_runtime(async {
+        let node = nodes(1, 5, without_sweeps()).await.remove(0);
+        let mut a = session(&node).await;
+        let load = "CREATE TABLE t (id int PRIMARY KEY, tags int[]); CREATE INDEX ON t USING gin (tags);
+            INSERT INTO t SELECT g, ARRAY[g % 4, -g] FROM generate_series(1, 400) g";
+        run(&mut a, load).await.expect("loaded");
+
+        for (gate, is_counted) in [(Some((1, "statistics of an inverted index")), false), (None, true)] {
+            CLOSED_GATE.set(gate);
+            run(&mut a, "ANALYZE t").await.expect("analyzed");
+            let plan = run(&mut a, "EXPLAIN SELECT id FROM t WHERE tags @> '{1}'").await.expect("a plan");
+            assert_eq!(plan[0][0].as_str().expect("text").contains(" rows=100 "), is_counted, "{plan:?}");
         }
     });
 }

@@ -325,3 +325,30 @@ fn a_query_that_takes_what_it_can_get_leaves_room_for_small_ones() {
         assert_eq!(sorted.map(|rows| rows.len()), Ok(1000), "beside {} bytes", node.held_bytes());
     });
 }
+
+#[test]
+fn plans_for_values_are_counted_and_leave_room_for_queries() {
+    const LARGER_POOL_BYTES: usize = 16 << 20;
+
+    in_runtime(async {
+        let settings = SqlSettings { query_memory_bytes: LARGER_POOL_BYTES, ..support::without_sweeps() };
+        let node = support::nodes(1, 23, settings).await.remove(0);
+        let mut a = session(&node).await;
+        run(&mut a, "SET plan_cache_mode = force_custom_plan").await.expect("set");
+        for name in 0..10 {
+            let prepare = format!("PREPARE s{name}(int) AS SELECT $1 + length('{}')", "x".repeat(10_000));
+            run(&mut a, &prepare).await.expect("prepared");
+        }
+
+        let before = node.held_bytes();
+        for value in 0..40 {
+            let rows = run(&mut a, &format!("EXECUTE s{}({value})", value % 10)).await.expect("it needs no cache");
+            assert_eq!(rows, [[Datum::Int4(value + 10_000)]]);
+        }
+        let after = node.held_bytes();
+        assert!(before < after && after <= LARGER_POOL_BYTES / 2, "{before} bytes, then {after}");
+
+        run(&mut a, "DEALLOCATE ALL").await.expect("closed");
+        assert_eq!(node.held_bytes(), 0);
+    });
+}
