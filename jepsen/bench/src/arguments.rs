@@ -20,7 +20,7 @@ pub struct BenchArguments {
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64")]
     pub(crate) clients: Vec<usize>,
-    /// Rows of accounts and of the everyday cases, one run for each; YCSB's table has the first. There is a branch for each 10,000 accounts, and ten tellers a branch.
+    /// Rows of accounts and of the everyday and application cases, one run for each; YCSB's table has the first. There is a branch for each 10,000 accounts, and ten tellers a branch.
     #[arg(long, value_delimiter = ',', default_value = "100000", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rows: Vec<u64>,
     /// What to measure; everything if it is not given.
@@ -53,7 +53,7 @@ pub struct BenchArguments {
     /// How many turns each system gets in each measurement.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) runs: u16,
-    /// The everyday cases to run; all by default.
+    /// The everyday and application cases to run; all by default.
     #[arg(long, value_delimiter = ',')]
     pub(crate) cases: Vec<String>,
     /// How long the queue runs on Meridian.
@@ -113,6 +113,8 @@ pub(crate) enum Piece {
     Pgbench,
     /// Ordinary statements from one client: bulk changes, triggers, jsonb, PL/pgSQL and more.
     Everyday,
+    /// The statements of five applications, from one client: a forum, a ledger, telemetry, bookings and permissions.
+    Applications,
     /// Whether a job queue keeps its rate while deleted rows accumulate.
     Queue,
     /// BACKUP and RESTORE beside pg_dump and pg_restore, and the size of an incremental backup.

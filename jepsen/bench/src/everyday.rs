@@ -1,5 +1,6 @@
 //! Times ordinary statements from one client at the leaseholder. Each run gets a new database, and answers must be equal.
 
+mod applications;
 mod cases;
 
 use std::net::SocketAddr;
@@ -9,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use jepsen_harness::cluster::{connect, connect_to_database};
 use tokio_postgres::SimpleQueryMessage;
 
-use super::arguments::BenchArguments;
+use super::arguments::{BenchArguments, Piece};
 use super::report::{Report, Samples, System};
 use super::samples::{Summary, alternate};
 use super::subject::Subject;
@@ -18,31 +19,66 @@ use cases::Case;
 /// The multiple of PostgreSQL's time above which a case is listed as slow.
 const SLOW_RATIO: f64 = 3.0;
 
-/// Runs the chosen cases at each size, and prints the geometric mean of their median ratios.
+/// Cases that are summarized by one geometric mean.
+struct CaseSet {
+    title: &'static str,
+    cases: Vec<Case>,
+}
+
+/// Runs the chosen sets of cases at each size.
 pub(super) async fn measure(subjects: &[&Subject], arguments: &BenchArguments, report: &mut Report) -> Result<()> {
     for &rows in &arguments.rows {
-        let mut ratios = Vec::new();
-        for case in cases::named(&arguments.cases, rows)? {
-            let name = format!("{}, {rows} rows", case.name);
-            let times = compare(&case, subjects, arguments.runs).await.with_context(|| name.clone())?;
-            for (system, times) in &times {
-                times.iter().for_each(|time| report.add_single(format!("{name}, ms"), *system, *time));
-            }
+        for set in chosen_sets(arguments, rows)? {
+            measure_set(set, rows, subjects, arguments.runs, report).await?;
+        }
+    }
+    Ok(())
+}
 
-            let theirs = times.get(&System::PostgresStandbys);
-            if let Some(ratio) =
-                theirs.and_then(|theirs| Summary::of_ratios(&times[&System::LeaseholderGateway], theirs))
-            {
-                println!("  {name}: {ratio} times PostgreSQL's time");
-                ratios.push((case.name, ratio.median));
-            }
+/// The sets that `--only` includes, with the cases that `--cases` names, or with all cases if it names none.
+fn chosen_sets(arguments: &BenchArguments, rows: u64) -> Result<Vec<CaseSet>> {
+    let mut sets = Vec::new();
+    if arguments.includes(Piece::Everyday) {
+        sets.push(CaseSet { title: "Everyday", cases: cases::all(rows) });
+    }
+    if arguments.includes(Piece::Applications) {
+        sets.push(CaseSet { title: "Application", cases: applications::all(rows) });
+    }
+
+    let names = &arguments.cases;
+    let known = Vec::from_iter(sets.iter().flat_map(|set| &set.cases).map(|case| case.name));
+    for name in names {
+        ensure!(known.contains(&name.as_str()), "unknown case {name:?}; the cases are {}", known.join(", "));
+    }
+
+    for set in &mut sets {
+        set.cases.retain(|case| names.is_empty() || names.iter().any(|name| name == case.name));
+    }
+    Ok(sets)
+}
+
+/// Runs the cases, and prints the geometric mean of their median ratios.
+async fn measure_set(set: CaseSet, rows: u64, subjects: &[&Subject], runs: u16, report: &mut Report) -> Result<()> {
+    let title = set.title;
+    let mut ratios = Vec::new();
+    for case in set.cases {
+        let name = format!("{}, {rows} rows", case.name);
+        let times = compare(&case, subjects, runs).await.with_context(|| name.clone())?;
+        for (system, times) in &times {
+            times.iter().for_each(|time| report.add_single(format!("{name}, ms"), *system, *time));
         }
 
-        if !ratios.is_empty() {
-            let mean = (ratios.iter().map(|(_, ratio)| ratio.ln()).sum::<f64>() / ratios.len() as f64).exp();
-            let slow = Vec::from_iter(ratios.iter().filter(|(_, ratio)| *ratio > SLOW_RATIO).map(|(name, _)| name));
-            println!("Everyday cases at {rows} rows: geometric mean {mean:.2}; over {SLOW_RATIO}: {slow:?}");
+        let theirs = times.get(&System::PostgresStandbys);
+        if let Some(ratio) = theirs.and_then(|theirs| Summary::of_ratios(&times[&System::LeaseholderGateway], theirs)) {
+            println!("  {name}: {ratio} times PostgreSQL's time");
+            ratios.push((case.name, ratio.median));
         }
+    }
+
+    if !ratios.is_empty() {
+        let mean = (ratios.iter().map(|(_, ratio)| ratio.ln()).sum::<f64>() / ratios.len() as f64).exp();
+        let slow = Vec::from_iter(ratios.iter().filter(|(_, ratio)| *ratio > SLOW_RATIO).map(|(name, _)| name));
+        println!("{title} cases at {rows} rows: geometric mean {mean:.2}; over {SLOW_RATIO}: {slow:?}");
     }
     Ok(())
 }

@@ -113,7 +113,7 @@ async fn measure(subjects: &[Subject], arguments: &BenchArguments, report: &mut 
     if arguments.includes(Piece::Pgbench) {
         pgbench::measure(replicated, arguments, report).await?;
     }
-    if arguments.includes(Piece::Everyday) {
+    if arguments.includes(Piece::Everyday) || arguments.includes(Piece::Applications) {
         everyday::measure(replicated, arguments, report).await?;
     }
     if arguments.includes(Piece::Queue) {

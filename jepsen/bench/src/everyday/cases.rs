@@ -2,8 +2,6 @@
 
 use std::iter::repeat_n;
 
-use anyhow::{Result, ensure};
-
 /// Untimed setup statements, and the statements that are timed.
 pub(super) struct Case {
     pub name: &'static str,
@@ -12,7 +10,7 @@ pub(super) struct Case {
 }
 
 impl Case {
-    fn new(name: &'static str) -> Case {
+    pub(super) fn new(name: &'static str) -> Case {
         Case { name, setup: Vec::new(), timed: Vec::new() }
     }
 
@@ -25,27 +23,20 @@ impl Case {
         Case::new(name).setup([table.as_str(), "CREATE INDEX ON t (k)", "ANALYZE t"])
     }
 
-    fn setup(mut self, statements: impl IntoIterator<Item: Into<String>>) -> Case {
+    pub(super) fn setup(mut self, statements: impl IntoIterator<Item: Into<String>>) -> Case {
         self.setup.extend(statements.into_iter().map(Into::into));
         self
     }
 
-    fn time(mut self, statements: impl IntoIterator<Item: Into<String>>) -> Case {
+    pub(super) fn time(mut self, statements: impl IntoIterator<Item: Into<String>>) -> Case {
         self.timed.extend(statements.into_iter().map(Into::into));
         self
     }
 }
 
-/// The cases with these names, or all cases if there are no names.
-pub(super) fn named(names: &[String], n: u64) -> Result<Vec<Case>> {
-    let mut cases =
-        Vec::from_iter([writes(n), history(n), reads(n), documents(n), routines(n), schema(n)].into_iter().flatten());
-    let known = Vec::from_iter(cases.iter().map(|case| case.name));
-    for name in names {
-        ensure!(known.contains(&name.as_str()), "unknown case {name:?}; the cases are {}", known.join(", "));
-    }
-    cases.retain(|case| names.is_empty() || names.iter().any(|name| name == case.name));
-    Ok(cases)
+/// All everyday cases.
+pub(super) fn all(n: u64) -> Vec<Case> {
+    Vec::from_iter([writes(n), history(n), reads(n), documents(n), routines(n), schema(n)].into_iter().flatten())
 }
 
 fn writes(n: u64) -> Vec<Case> {
