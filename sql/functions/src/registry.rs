@@ -117,6 +117,7 @@ pub(super) struct Overload {
     is_strict: bool,
     /// Its time and its result are in proportion to its arguments.
     is_cheap: bool,
+    is_moderate: bool,
     volatility: Volatility,
     pub implementation: Implementation,
     pub origin: Option<Origin>,
@@ -159,6 +160,7 @@ impl Registry {
             result,
             is_strict: true,
             is_cheap,
+            is_moderate: MODERATE.split(' ').any(|moderate| moderate == name),
             volatility,
             implementation,
             origin: None,
@@ -250,7 +252,20 @@ const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length cha
     generate_series array_lower array_upper md5 btrim ltrim rtrim split_part -> ->> #> #>> ? ?| ?& @> <@ jsonb_typeof \
     jsonb_array_length jsonb_build_array jsonb_build_object format_type quote_ident quote_literal acldefault";
 
-/// The work that a call of any other function counts as, besides reading its arguments.
+/// Functions that are not cheap, but take microseconds if their arguments are short. None has a count or a regular
+/// expression among its arguments.
+const MODERATE: &str = "ascii chr concat concat_ws decode encode initcap overlay position quote_nullable replace reverse \
+    strpos to_hex translate convert_from convert_to sha224 sha256 sha384 sha512 \
+    && array_cat array_position array_positions array_prepend array_remove array_replace array_to_string \
+    generate_subscripts string_to_array \
+    - #- array_to_json row_to_json to_json to_jsonb json_array_elements json_array_elements_text json_array_length \
+    json_build_array json_build_object json_each json_each_text json_extract_path json_extract_path_text json_typeof \
+    jsonb_array_elements jsonb_array_elements_text jsonb_each jsonb_each_text jsonb_extract_path \
+    jsonb_extract_path_text jsonb_insert jsonb_object_keys jsonb_set jsonb_strip_nulls \
+    phraseto_tsquery plainto_tsquery setweight to_tsquery to_tsvector ts_rank websearch_to_tsquery \
+    acos asin atan atan2 cos degrees pi radians sin tan width_bucket";
+
+/// The work that a call of a function that is not cheap counts as, besides reading its arguments.
 const COSTLY_CALL_BYTES: usize = 4 << 10;
 
 /// The work of reading an argument, estimated in constant time.
@@ -327,6 +342,13 @@ impl Resolved {
     /// Whether its time and its result are in proportion to its arguments.
     pub fn is_cheap(&self) -> bool {
         self.overload.is_cheap
+    }
+
+    /// Whether even short arguments can make it take long, as those of `repeat` can.
+    pub fn is_unbounded(&self) -> bool {
+        // The same symbol evaluates JSON paths.
+        let is_text_search = || self.name == "@@" && self.types.contains(&PgType::TsVector);
+        !(self.is_cheap() || self.overload.is_moderate || is_text_search())
     }
 
     /// Whether it gives any number of values, by [`Resolved::rows`].

@@ -20,6 +20,7 @@ mod fallible;
 mod function;
 mod inline;
 mod lower;
+pub(crate) mod moment;
 mod native;
 mod node;
 mod normalize;

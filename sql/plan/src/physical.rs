@@ -8,6 +8,7 @@ mod access;
 mod batching;
 mod dependencies;
 mod estimate;
+mod facts;
 mod index_only;
 mod memo;
 mod order;

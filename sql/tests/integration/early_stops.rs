@@ -1,4 +1,4 @@
-//! Queries that an index's order lets stop early. The corpus checks the results of such queries.
+//! Queries that stop early or read only a few keys. The corpus checks the results of such queries.
 
 use crate::support::{self, in_runtime, run, session};
 
@@ -43,6 +43,79 @@ fn queries_read_few_rows() {
             let lines = Vec::from_iter(plan.iter().filter_map(|row| row[0].as_str()));
             let counts = lines.iter().filter_map(|line| line.trim().strip_prefix("Rows Read: ")?.parse::<u64>().ok());
             assert!((1..=*rows_max).contains(&counts.sum()), "{query}\n{}", lines.join("\n"));
+        }
+    });
+}
+
+/// Subqueries with an error that no outer row reaches, and the results. PostgreSQL raises these errors.
+const UNREACHED_ERRORS: &[(&str, &[i64])] = &[
+    (
+        "SELECT id FROM u WHERE EXISTS (SELECT FROM t WHERE t.u = u.id AND tag = 9 AND n::int > 0) ORDER BY id",
+        &[1, 9, 259, 509],
+    ),
+    (
+        "SELECT id FROM u WHERE EXISTS (SELECT FROM t WHERE t.u = u.id AND tag = 9 AND n::int > 0) ORDER BY id DESC LIMIT 2",
+        &[509, 259],
+    ),
+    (
+        "SELECT id FROM u WHERE team % 2 = 5 AND
+            EXISTS (SELECT FROM t WHERE t.u = u.id AND tag = current_setting('app.bad')::int)",
+        &[],
+    ),
+    (
+        "SELECT id FROM u WHERE team % 2 = 5 AND
+            EXISTS (SELECT FROM (SELECT u FROM t LIMIT -1) s WHERE s.u = u.id)",
+        &[],
+    ),
+    (
+        "SELECT id FROM u WHERE team % 2 = 5 AND
+            EXISTS (SELECT FROM (SELECT u, sum(f) FROM t WHERE tag = 9 GROUP BY u) s WHERE s.u = u.id AND sum > 0)",
+        &[],
+    ),
+    (
+        "SELECT id FROM u WHERE team % 2 = 5 AND
+            EXISTS (SELECT FROM (SELECT u, ntile(0) OVER () FROM t WHERE tag = 9) s WHERE s.u = u.id AND ntile > 0)",
+        &[],
+    ),
+    (
+        "SELECT id FROM t WHERE tag % 2 = 5 AND
+            EXISTS (SELECT FROM u WHERE t.u = u.id AND u.id = 3 AND seen < now() + interval '300000 years')",
+        &[],
+    ),
+];
+
+/// Unlike EXPLAIN, the statistics also count the rows that are read ahead.
+#[test]
+fn narrow_queries_read_few_rows_and_raise_no_unreached_errors() {
+    const RECORDS: &str = include_str!("../corpus/narrow-reads.slt");
+    const COUNTER: &str = "SELECT tup_returned FROM pg_stat_database WHERE datname = current_database()";
+
+    in_runtime(async {
+        let node = support::nodes(1, 33, support::without_sweeps()).await.remove(0);
+        let mut session = session(&node).await;
+        let mut rows_read = async |statement: &str| {
+            let before = run(&mut session, COUNTER).await.expect("counted")[0][0].as_i64().expect("a count");
+            run(&mut session, statement).await.expect(statement);
+            run(&mut session, COUNTER).await.expect("counted")[0][0].as_i64().expect("a count") - before
+        };
+
+        let mut total = 0;
+        for record in RECORDS.split("\n\n") {
+            match Vec::from_iter(record.lines())[..] {
+                ["statement ok", statement] => _ = rows_read(statement).await,
+                [comment, _, query, ..] if let Some(most) = comment.strip_prefix("# Most rows read: ") => {
+                    let rows = rows_read(query).await;
+                    assert!(rows <= most.parse::<i64>().expect("a count"), "{rows} rows: {query}");
+                    total += rows;
+                }
+                _ => {}
+            }
+        }
+        assert!(total > 0, "reads are counted");
+
+        for (query, expected) in UNREACHED_ERRORS {
+            let rows = run(&mut session, query).await.expect(query);
+            assert_eq!(Vec::from_iter(rows.iter().filter_map(|row| row[0].as_i64())), *expected, "{query}");
         }
     });
 }

@@ -33,7 +33,8 @@ impl Binder<'_> {
             _ => true,
         };
         let is_constant = expr.args.iter().all(|arg| arg.as_const().is_some());
-        if !is_immutable || !is_constant || expr.traits.has(Traits::COSTLY | Traits::WAITS) {
+        let is_costly = expr.traits.has(Traits::COSTLY);
+        if !is_immutable || !is_constant || expr.traits.has(Traits::WAITS) || (is_costly && !is_short_call(&expr)) {
             return Ok(expr);
         }
 
@@ -47,7 +48,8 @@ impl Binder<'_> {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
                 Ok(Expr::constant(value, expr.ty))
             }
-            Err(_) if self.unreached > 0 => Ok(expr),
+            // A costly call fails only if a row reaches it.
+            Err(_) if self.unreached > 0 || is_costly => Ok(expr),
             Err(error) => Err(error),
         }
     }
@@ -259,4 +261,14 @@ pub(super) fn check_comparable(ty: &Type, operator: &str) -> Result<()> {
 
 fn elements_or_self(value: &Datum) -> &[Datum] {
     if let Datum::Array(array) = value { &array.values } else { std::slice::from_ref(value) }
+}
+
+/// Whether a costly call with constant arguments is quick enough to be evaluated while binding.
+fn is_short_call(expr: &Expr) -> bool {
+    const ARGUMENT_BYTES_MAX: usize = 1024;
+
+    matches!(expr.op, Op::Call(_))
+        && !expr.traits.has(Traits::UNBOUNDED)
+        && expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum::<usize>() <= ARGUMENT_BYTES_MAX
+        && !expr.reads_settings()
 }

@@ -231,10 +231,18 @@ impl Binder<'_> {
 /// Whether an argument cannot fail, so that it does not matter when and how often a body evaluates it.
 fn is_infallible(arg: &Expr) -> bool {
     use PgType::{Int2, Int4, Int8, Text, Varchar};
+    /// An argument is copied for each use, at each level of nested calls.
+    const ARGUMENT_NODES_MAX: usize = 8;
+
     match (&arg.op, &arg.args[..]) {
         (Op::Field(_), [row]) => row.is_leaf(),
         (Op::Cast(_), [value]) => {
             value.is_leaf() && matches!((value.ty.base, arg.ty.base), (Int2 | Int4, Int4 | Int8) | (Varchar, Text))
+        }
+        (Op::Call(function), parts) if matches!(function.name, "||" | "lower" | "upper") => {
+            size(arg) <= ARGUMENT_NODES_MAX
+                && parts.iter().all(|part| matches!(part.ty.base, Text | Int2 | Int4 | Int8) && is_infallible(part))
+                && !arg.uses(|_| true)
         }
         _ => arg.is_leaf(),
     }

@@ -213,6 +213,9 @@ pub enum SubqueryKind {
     In,
     /// Whether the last argument holds for one, with the other arguments and the row as its operands.
     Any,
+    /// A hint of the planner, which is always true: another condition rejects all rows whose arguments equal no row of it.
+    /// Its ID is the complement of the ID of that condition's subquery.
+    Keys,
 }
 
 /// What must be known of a computation to move it, repeat it, or choose where it runs.
@@ -239,6 +242,8 @@ impl Traits {
     pub const SEES_WRITES: Traits = Traits(32);
     /// It reads a system table.
     pub const SYSTEM: Traits = Traits(64);
+    /// It is costly, and may take long even if its arguments are short.
+    pub const UNBOUNDED: Traits = Traits(128);
 
     /// Whether it has any of these.
     pub fn has(self, any: Traits) -> bool {
@@ -269,12 +274,13 @@ impl Op {
         match self {
             Op::Call(function) => {
                 Traits::COSTLY.when(!function.is_cheap())
+                    | Traits::UNBOUNDED.when(function.is_unbounded())
                     | Traits::WAITS.when(function.prints().is_some())
                     | Traits::VOLATILE.when(function.volatility() >= Volatility::Volatile)
                     | (Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES)
                         .when(function.volatility() == Volatility::Effects)
             }
-            Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY,
+            Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY | Traits::UNBOUNDED,
             Op::Constrain(constraints) => constraints.traits,
             Op::Effect(Effect::Size(_) | Effect::Statistic(_)) => Traits::VOLATILE | Traits::WAITS,
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
@@ -308,10 +314,23 @@ impl Expr {
                 _ => &arg.ty,
             }));
         }
+        let mut expr = Expr { op, args, ty, traits: Traits::default(), tag: Tag::default() };
+        expr.derive_traits();
+        expr
+    }
+
+    /// Sets its traits from its operation and its arguments.
+    pub fn derive_traits(&mut self) {
+        let Expr { op, args, ty, .. } = &*self;
         // The text of a row within a row has each quote twice.
-        let own = op.traits() | Traits::COSTLY.when(ty.base == PgType::Record);
-        let traits = args.iter().fold(own, |traits, arg| traits | arg.traits);
-        Expr { op, args, ty, traits, tag: Tag::default() }
+        let is_record = ty.base == PgType::Record;
+        let nests_rows = is_record && args.iter().any(|arg| arg.ty.base.element().unwrap_or(arg.ty.base).is_row());
+        let own = op.traits() | Traits::COSTLY.when(is_record) | Traits::UNBOUNDED.when(nests_rows);
+        self.traits = match (op, &args[..]) {
+            // Reading a field of a record variable costs no more than reading a variable.
+            (Op::Field(_), [row]) if row.is_leaf() => own,
+            _ => args.iter().fold(own, |traits, arg| traits | arg.traits),
+        };
     }
 
     /// A value of this type.

@@ -30,7 +30,7 @@ impl ValueDependence {
         let mut is_joined = is_nested;
         let mut has_large_table = false;
         rel.walk(&mut |part| {
-            is_joined |= matches!(part.node, Node::Join(..));
+            is_joined |= matches!(part.node, Node::Join(..) | Node::Cte(..));
             has_large_table |= matches!(&part.node, Node::Scan(scan) if is_large(scan));
         });
 
@@ -45,7 +45,7 @@ impl ValueDependence {
             let parts = Vec::from_iter(conditions.iter().flat_map(atoms));
             self.add_partial_indexes(scan, &parts);
             self.add_patterns(&parts);
-            if has_large_table && (is_joined || !scan.table.indexes.is_empty()) {
+            if (has_large_table || is_large(scan)) && (is_joined || !scan.table.indexes.is_empty()) {
                 has_choice = true;
                 self.add_estimates(scan, &parts, is_joined);
             }

@@ -7,6 +7,9 @@ use sql_types::PgType;
 
 use crate::tree::{ColumnId, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, SetKind};
 
+/// A WITH query is visited once for each reader, which would take exponential time in a long chain.
+const CTE_LEVELS_MAX: usize = 2;
+
 /// The facts that the operators above some operator establish.
 #[derive(Clone, Default)]
 pub(crate) struct Above<'r> {
@@ -15,19 +18,26 @@ pub(crate) struct Above<'r> {
     aliases: Vec<(ColumnId, ColumnId)>,
     /// Conditions pass all operators, whether or not they hold below them.
     is_speculative: bool,
+    /// How many more levels of WITH queries they enter.
+    cte_levels: usize,
 }
 
 impl<'r> Above<'r> {
     /// For finding the conditions that the planner might move to a scan.
     pub fn speculative() -> Self {
-        Above { is_speculative: true, ..Above::default() }
+        Above { is_speculative: true, cte_levels: CTE_LEVELS_MAX, ..Above::default() }
     }
 
-    /// Visits the scans of a query, but not those of its subqueries and WITH queries.
+    /// Visits the scans of a query, but not those of its subqueries. Only a speculative visit enters WITH queries.
     pub fn for_each_scan(mut self, rel: &'r Rel, visit: &mut impl FnMut(&'r Scan, &Above<'r>)) {
         sql_error::checkpoint::step();
         match &rel.node {
             Node::Scan(scan) => return visit(scan, &self),
+            Node::Cte(cte, columns) if let Some(query) = cte.query().filter(|_| self.cte_levels > 0) => {
+                self.cte_levels -= 1;
+                self.aliases.extend(columns.iter().copied().zip(cte.columns.iter().copied()));
+                return level(|| self.for_each_scan(query, visit));
+            }
             Node::Filter(conditions) | Node::Join(JoinKind::Inner, conditions) => self.add(conditions),
             Node::Map(values) if !values.iter().any(|(_, value)| value.is_volatile()) => {
                 self.aliases.extend(values.iter().filter_map(|(id, value)| Some((*id, value.as_column()?))));

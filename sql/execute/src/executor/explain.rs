@@ -133,7 +133,7 @@ impl Printer<'_, '_> {
             if let Op::Subquery(subquery) = &part.op {
                 self.subplan(
                     subquery.id,
-                    format!("SubPlan {}", subquery.id),
+                    expression::subplan_name(subquery),
                     "SubPlan",
                     self.run.plan.subplan(subquery),
                     depth,

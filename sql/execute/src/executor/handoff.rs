@@ -22,7 +22,7 @@ use sql_plan::physical::{PhysicalNode, QueryPlan};
 /// The steps of work after which a query leaves its session's thread: a millisecond or two.
 pub(super) const BUDGET_STEPS: usize = 10_000;
 
-/// The same for a query in a routine that has costly expressions.
+/// The same for a query in a routine that has expressions of unbounded cost.
 pub(super) const COSTLY_BUDGET_STEPS: usize = 500;
 
 /// Two changes of thread for a routine call cost about as much as so many steps.

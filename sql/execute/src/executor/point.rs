@@ -52,7 +52,7 @@ impl<'p> PointRead<'p> {
 
         let is_by_key =
             !scan.table.kind().has_query() && scan.access.is_point(&scan.table) && scan.access.paths[0].index.is_none();
-        (is_by_key && !traits.has(Traits::WAITS | Traits::COSTLY) && Shortcut::PointRead.is_taken())
+        (is_by_key && !traits.has(Traits::WAITS | Traits::UNBOUNDED) && Shortcut::PointRead.is_taken())
             .then_some(PointRead { plan, subquery, root, scan })
     }
 

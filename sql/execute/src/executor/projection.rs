@@ -88,8 +88,11 @@ async fn execute(
     if rows.len() > 1 {
         Box::pin(running.prepare_sequences(&plan.outputs, rows.len())).await?;
     }
-    let is_step_of_routine = rows.len() == 1 && !running.is_outermost && !plan.traits.has(Traits::SUBQUERY);
-    if rows.is_empty() || is_step_of_routine || !plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
+    // Within a routine, a row is computed where its simple expressions are, whatever it costs.
+    let is_brief = rows.len() == 1
+        && !plan.traits.has(Traits::SUBQUERY)
+        && !(running.is_outermost && plan.traits.has(Traits::UNBOUNDED));
+    if rows.is_empty() || is_brief || !plan.traits.has(Traits::COSTLY | Traits::SUBQUERY) {
         return execute_in(Execution::new(running, plan), rows, known).await;
     }
 

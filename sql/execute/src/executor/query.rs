@@ -230,7 +230,7 @@ fn movable<'p>(plan: &'p QueryPlan, running: &'p Running, demand: Demand, handof
     let mut run = Execution::planned(running, plan, demand);
     run.is_before_writes = is_before_writes(running);
     run.handoff = Some(handoff);
-    if !running.is_outermost && plan.traits.has(Traits::COSTLY) {
+    if !running.is_outermost && plan.traits.has(Traits::UNBOUNDED) {
         run.budget = run.budget.min(COSTLY_BUDGET_STEPS);
     }
     run

@@ -5,7 +5,7 @@ mod search;
 use std::cmp::Ordering;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{self, Comparison, EvalContext, Expr, Op};
+use sql_bind::tree::{self, Comparison, EvalContext, Expr};
 use sql_catalog::{IndexColumn, RowRegion, Table};
 use sql_context::interrupt::guarded;
 use sql_functions::{FunctionContext, like_prefix};
@@ -73,6 +73,11 @@ impl<'p> Execution<'p> {
         for path in &access.paths {
             if path.is_search() {
                 searches.extend(Box::pin(self.search(table, path, &mut spans)).await?);
+            } else if let Some(hint) = path.hint()
+                && !Box::pin(self.has_keys(hint)).await?
+            {
+                let start = table.keys(path.index_in(table)).prefix();
+                spans.push(Span { index: path.index, end: Some(successor(&start)), start });
             } else {
                 self.add_spans(table, path, &mut spans).await?;
             }
@@ -97,11 +102,7 @@ impl<'p> Execution<'p> {
 
     /// A key for each combination of the values of a path's fixed columns.
     async fn prefixes(&mut self, table: &Table, path: &'p Path) -> Result<Vec<Vec<u8>>> {
-        let subquery = path.equal.iter().find_map(|equal| match equal {
-            Equal::Rows(Expr { op: Op::Subquery(subquery), .. }, _) => Some(subquery),
-            _ => None,
-        });
-        let Some(subquery) = subquery else { return self.prefixes_for(table, path, &[]).await };
+        let Some(subquery) = path.subquery() else { return self.prefixes_for(table, path, &[]).await };
 
         let answer = self.answer(subquery).await?;
         let mut prefixes = Vec::new();

@@ -31,8 +31,7 @@ impl<'p> Start<'p> {
             return Start::Point(point);
         }
         // Within a routine, a query starts where its simple expressions are computed, whatever it costs.
-        let is_costly = plan.traits.has(Traits::COSTLY);
-        if (is_costly && running.is_outermost) || is_paced(plan, demand) {
+        if (plan.traits.has(Traits::UNBOUNDED) && running.is_outermost) || is_paced(plan, demand) {
             return Start::QueryThread;
         }
 

@@ -10,13 +10,16 @@ use sql_types::{Datum, PgType, compare_sql};
 
 use super::buffer::{KeyMap, KeyTable, NumberList, RowBuffer, key_of, packed};
 use super::cursor::Cursor;
-use super::{BYTES_A_STEP, Execution, Result};
+use super::{BYTES_A_STEP, Execution, Result, is_row_error};
 
 /// What a subquery's results for former outer values may take; beyond that they are forgotten.
 const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// What a result takes besides its values, about.
 const ANSWER_BYTES: usize = 384;
+
+/// A hint with so many keys was underestimated, and is ignored.
+const HINTED_KEYS_MAX: usize = 16_384;
 
 /// The results of one subquery, by the values of its outer columns.
 #[derive(Default)]
@@ -27,6 +30,8 @@ pub(super) struct Cache {
     constant: Option<Datum>,
     /// The subquery is uncorrelated, so its statement must not run it again.
     pub runs_once: bool,
+    /// Whether a hint has all its keys, once it has run.
+    has_keys: Option<bool>,
 }
 
 /// As many of a subquery's rows as its kind needs.
@@ -66,6 +71,7 @@ impl<'p> Execution<'p> {
                 let mut all = Datum::array(expr.ty.base.element().unwrap_or(PgType::Text), Vec::new());
                 values.inspect(report_size).try_for_each(|array| all.accumulate(array?)).map(|()| all)
             }),
+            SubqueryKind::Keys => Ok(Datum::Bool(true)),
             SubqueryKind::In => answer.contains(&operands),
             SubqueryKind::Any if expr.args[operands.len()].traits.has(Traits::WAITS) => {
                 Box::pin(self.any_waiting(&expr.args[operands.len()], &operands, &mut rows.clone())).await
@@ -118,6 +124,26 @@ impl<'p> Execution<'p> {
         Ok(answer)
     }
 
+    /// Computes the keys of a hint. Returns `false` if that fails for some row, or if they are too many.
+    pub(super) async fn has_keys(&mut self, hint: &'p Subquery) -> Result<bool> {
+        self.follow_settings();
+        if let Some(known) = self.subqueries.get(&hint.id).and_then(|cache| cache.has_keys) {
+            return Ok(known);
+        }
+
+        // It has the same columns as the subquery that it was derived from, which may be running.
+        let row = self.row.clone();
+        let answer = self.answer(hint).await;
+        self.row = row;
+
+        let has_keys = match answer {
+            Err(error) if is_row_error(&error) || error.code == code::PROGRAM_LIMIT_EXCEEDED => false,
+            answer => answer?.rows.len() < HINTED_KEYS_MAX,
+        };
+        self.subqueries.entry(hint.id).or_default().has_keys = Some(has_keys);
+        Ok(has_keys)
+    }
+
     async fn run_subquery(&mut self, subquery: &'p Subquery) -> Result<Answer> {
         let Subquery { kind, columns, .. } = subquery;
         let (mut cursor, mut answer) = (Cursor::new(self.plan.subplan(subquery)), Answer::default());
@@ -127,7 +153,12 @@ impl<'p> Execution<'p> {
                     let message = "more than one row returned by a subquery used as an expression";
                     return Err(SqlError::new(code::CARDINALITY_VIOLATION, message));
                 }
-                SubqueryKind::In if !answer.keys.insert(&key_of(self.values(columns))?, self)? => continue,
+                SubqueryKind::Keys if answer.rows.len() == HINTED_KEYS_MAX => break,
+                SubqueryKind::In | SubqueryKind::Keys
+                    if !answer.keys.insert(&key_of(self.values(columns))?, self)? =>
+                {
+                    continue;
+                }
                 SubqueryKind::In if self.values(columns).any(Datum::is_null) => {
                     answer.with_nulls.push(answer.rows.len(), self)?
                 }

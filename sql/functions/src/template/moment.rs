@@ -84,5 +84,7 @@ fn take_pattern<'a>(template: &mut &'a str) -> Option<(&'static str, &'a str)> {
             return Some((pattern, written));
         }
     }
-    PATTERNS.into_iter().find_map(|pattern| Some((pattern, take_word(template, pattern)?)))
+    let initial = template.bytes().next().filter(u8::is_ascii_alphabetic)?.to_ascii_uppercase();
+    let mut candidates = PATTERNS.iter().copied().filter(|pattern| pattern.as_bytes()[0] == initial);
+    candidates.find_map(|pattern| Some((pattern, take_word(template, pattern)?)))
 }

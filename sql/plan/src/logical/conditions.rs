@@ -1,11 +1,11 @@
 //! Splits conditions into conjuncts, and decides which may move below an extension node.
 
-use sql_bind::tree::{ColumnId, Columns, Expr, Op, Scan, Traits};
+use sql_bind::tree::{ColumnId, Columns, Expr, Op, Scan, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::fallible::has_fallible_constant;
-pub(crate) use super::fallible::{is_indexed, may_fail};
+use super::fallible::without_time_cast;
+pub(crate) use super::fallible::{has_fallible_constant, is_indexed, may_fail};
 use super::node::LogicalNode;
 use super::simplify::{derive_traits, size};
 
@@ -77,8 +77,12 @@ pub(crate) fn may_substitute(condition: &Expr, value: &Expr, is_indexed: impl Fn
 /// Replaces the computed columns in a condition, if all of them may be.
 fn substitute(condition: &mut Expr, values: &[(ColumnId, Expr)]) {
     let value_of = |id| values.iter().find(|(own, _)| *own == id).map(|(_, value)| value);
+    let only_compares = as_hint(condition).is_some() || is_leakproof(condition, &condition.columns());
     let is_kept = |value: &Expr| {
-        !value.uses(|_| true) || value.uses(|id| value_of(id).is_some()) || !may_substitute(condition, value, || false)
+        let is_widened = matches!(value.op, Op::Cast(_)) && value.args[0].is_leaf() && !may_fail(value);
+        !value.uses(|_| true)
+            || value.uses(|id| value_of(id).is_some())
+            || !((only_compares && is_widened) || may_substitute(condition, value, || false))
     };
     if values.iter().any(|(_, value)| value.is_volatile()) || condition.uses(|id| value_of(id).is_some_and(is_kept)) {
         return;
@@ -94,12 +98,22 @@ fn substitute(condition: &mut Expr, values: &[(ColumnId, Expr)]) {
 /// the rest, and so takes only parts that cannot fail for a row.
 pub(crate) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
     let is_foreign = |expr: &Expr| expr.uses(|id| !columns.contains(&id));
-    if condition.op != Op::Or || condition.traits.has(Traits::SUBQUERY) || !is_foreign(condition) {
+    if condition.op != Op::Or || !is_foreign(condition) {
         return None;
     }
+    let is_safe = |part: &Expr| {
+        let compares_times =
+            matches!(part.op, Op::Compare(_)) && !part.args.iter().map(without_time_cast).any(may_fail);
+        let is_total = (compares_times || !may_fail(part)) && !has_fallible_constant(part);
+        !part.traits.has(Traits::SUBQUERY)
+            && (is_total || (is_leakproof(part, columns) && !condition.traits.has(Traits::SUBQUERY)))
+    };
+    let of_part = |part: Expr| match is_foreign(&part) {
+        true => level(|| implied(&part, columns)),
+        false => (part.uses(|_| true) && is_safe(&part)).then_some(part),
+    };
     let of_arm = |arm: &Expr| {
-        let mut parts = arm.clone().split(&Op::And);
-        parts.retain(|part| part.uses(|_| true) && !is_foreign(part) && is_leakproof(part, columns));
+        let parts = Vec::from_iter(arm.clone().split(&Op::And).into_iter().filter_map(of_part));
         (!parts.is_empty()).then(|| Expr::connect(Op::And, parts))
     };
     Some(Expr::connect(Op::Or, condition.args.iter().map(of_arm).collect::<Option<_>>()?))
@@ -136,6 +150,14 @@ pub(crate) fn has_unique_index(Scan { table, first, .. }: &Scan, fixed: &Columns
             && !index.has_outdated_keys()
             && index.declared_columns().iter().all(|part| is_fixed(part.column_id))
     })
+}
+
+/// The subquery of a condition that only suggests keys to a scan.
+pub(crate) fn as_hint(condition: &Expr) -> Option<&Subquery> {
+    match &condition.op {
+        Op::Subquery(subquery) if subquery.kind == SubqueryKind::Keys => Some(subquery),
+        _ => None,
+    }
 }
 
 /// Removes the matching conditions.

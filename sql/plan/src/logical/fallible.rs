@@ -1,8 +1,10 @@
 //! Which expressions may fail, and the order of conditions that follows from that.
 
-use sql_bind::tree::{Expr, Op, Scan, Traits};
+use sql_bind::tree::{Expr, Op, Scan, SubqueryKind, Traits};
 use sql_error::stack::level;
-use sql_types::{BinaryOperator, Datum, PgType};
+use sql_types::{Datum, PgType};
+
+use super::moment::approximate;
 
 /// The cost of a routine or a subquery, in built-in operations.
 const WAITING_COST: usize = 100;
@@ -24,7 +26,7 @@ pub(crate) fn may_fail(expr: &Expr) -> bool {
 
 /// Whether a part may fail whatever the row, such as a missing setting or an invalid pattern. Such an expression must not be
 /// evaluated unless a row reaches it. Subqueries are not examined.
-pub(super) fn has_fallible_constant(expr: &Expr) -> bool {
+pub(crate) fn has_fallible_constant(expr: &Expr) -> bool {
     let mut found = false;
     expr.walk(&mut |part| {
         found = found || may_reject_pattern(part) || !(is_total(part) || is_safe_constant(part) || part.uses(|_| true));
@@ -87,6 +89,7 @@ fn is_total(expr: &Expr) -> bool {
         Op::Compare(_) | Op::CompareRows(_) | Op::Distinct | Op::In { .. } | Op::Any => true,
         Op::And | Op::Or | Op::Not | Op::IsNull | Op::FieldsAreNull(_) | Op::Is(_) => true,
         Op::Case | Op::Coalesce | Op::Let => true,
+        Op::Subquery(subquery) => subquery.kind == SubqueryKind::Keys,
         Op::Cast(_) => expr.ty.typmod < 0 && is_widening(expr.args[0].ty.base, expr.ty.base),
         Op::Call(function) => match (function.name, &expr.args[..]) {
             ("lower" | "upper" | "length" | "btrim" | "starts_with" | "||" | "now", _) => takes(PgType::is_string),
@@ -114,13 +117,14 @@ fn may_reject_pattern(expr: &Expr) -> bool {
     }
 }
 
-/// Whether the topmost operation of a value without columns has a result. Times are assumed to stay within their range.
+/// Whether the topmost operation of a value without columns has a result.
 fn is_safe_constant(expr: &Expr) -> bool {
     let is_time = |value: &Expr| value.ty.base.category() == 'D';
     match (&expr.op, &expr.args[..]) {
         (Op::Subquery(_) | Op::Row, _) => true,
         (Op::Array, items) => items.iter().all(|item| item.ty.base.element().is_none()),
-        (Op::Arithmetic(BinaryOperator::Add | BinaryOperator::Subtract), _) => is_time(expr),
+        (Op::Arithmetic(_), _) => stays_in_range(expr),
+        (Op::Cast(_), [value]) if value.ty.base == PgType::Date && is_time(expr) => stays_in_range(expr),
         (Op::Cast(_), [value]) => expr.ty.base == PgType::Text || (is_time(value) && is_time(expr)),
         (Op::Call(function), args) => match (function.name, args) {
             ("current_date" | "current_timestamp" | "localtimestamp" | "current_user" | "session_user", _) => true,
@@ -136,6 +140,19 @@ fn is_safe_constant(expr: &Expr) -> bool {
             _ => false,
         },
         _ => false,
+    }
+}
+
+/// Whether an expression of constants and the current time has a value for centuries.
+fn stays_in_range(time: &Expr) -> bool {
+    [0, u64::MAX].into_iter().all(|now_ns| approximate(time, now_ns).is_some())
+}
+
+/// Skips the cast of a time that is compared with a timestamp. It fails only after the year 294,000.
+pub(super) fn without_time_cast(value: &Expr) -> &Expr {
+    match (&value.op, &value.args[..], value.ty.base) {
+        (Op::Cast(_), [time], PgType::Timestamp | PgType::TimestampTz) if time.ty.base.category() == 'D' => time,
+        _ => value,
     }
 }
 

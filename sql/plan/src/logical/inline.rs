@@ -6,10 +6,16 @@ use sql_bind::tree::{Cte, CteBody, Expr, Node, Op, Rel, Traits};
 use sql_error::stack::level;
 
 use super::context::Context;
+use super::unnest::locks_rows;
 
 /// Inlines throughout a statement. REQUIRES: no part of it has been copied, because readers are counted by their references.
 pub(super) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], context: &Context) {
-    if matches!(&rel.node, Node::Cte(cte, _) if is_inlined(cte))
+    outputs.iter_mut().for_each(|output| inline_in_subqueries(output, context));
+    inline_in_query(rel, false, context);
+}
+
+fn inline_in_query(rel: &mut Rel, is_correlated: bool, context: &Context) {
+    if matches!(&rel.node, Node::Cte(cte, _) if is_inlined(cte, is_correlated))
         && let Node::Cte(cte, ids) = std::mem::take(&mut rel.node)
         && let Cte { body: CteBody::Query(query), columns, .. } = Arc::unwrap_or_clone(cte)
     {
@@ -17,9 +23,8 @@ pub(super) fn inline_ctes(rel: &mut Rel, outputs: &mut [Expr], context: &Context
         *rel = query.then(Node::Map(ids.into_iter().zip(sources).collect()));
     }
 
-    outputs.iter_mut().for_each(|output| inline_in_subqueries(output, context));
     rel.node.for_each_expr_mut(|expr| inline_in_subqueries(expr, context));
-    rel.inputs.iter_mut().for_each(|input| level(|| inline_ctes(input, &mut [], context)));
+    rel.inputs.iter_mut().for_each(|input| level(|| inline_in_query(input, is_correlated, context)));
 }
 
 fn inline_in_subqueries(expr: &mut Expr, context: &Context) {
@@ -30,16 +35,17 @@ fn inline_in_subqueries(expr: &mut Expr, context: &Context) {
         if let Op::Subquery(shared) = &mut part.op
             && let Some(subquery) = Arc::get_mut(shared)
         {
-            level(|| inline_ctes(&mut subquery.rel, &mut [], context));
+            level(|| inline_in_query(&mut subquery.rel, !subquery.outer.is_empty(), context));
         }
     });
 }
 
-fn is_inlined(cte: &Arc<Cte>) -> bool {
+/// A CTE that locks rows runs once, even if its reader is correlated.
+fn is_inlined(cte: &Arc<Cte>, is_correlated: bool) -> bool {
     Arc::strong_count(cte) == 1
         && !cte.is_fenced
         && !cte.traits.has(Traits::VOLATILE)
-        && cte.query().is_some_and(|query| !locks_without_limit(query))
+        && cte.query().is_some_and(|query| if is_correlated { !locks_rows(query) } else { !locks_without_limit(query) })
 }
 
 /// Whether conditions from above could change which rows are locked. Those of a CTE's reader must not, as in PostgreSQL.

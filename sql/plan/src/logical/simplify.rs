@@ -134,8 +134,7 @@ pub(crate) fn size(expr: &Expr) -> usize {
 /// Updates the traits of an operation whose arguments were replaced.
 pub(super) fn derive_traits(expr: &mut Expr) {
     if !expr.args.is_empty() {
-        let own = Expr::new(expr.op.clone(), Vec::new(), expr.ty.clone()).traits;
-        expr.traits = expr.args.iter().fold(own, |traits, arg| traits | arg.traits);
+        expr.derive_traits();
     }
 }
 

@@ -10,21 +10,27 @@
 //! correlated subquery that may fail for a row therefore move into the join, behind the equalities that select their rows.
 //!
 //! A subquery stays an expression if that is impossible, if the join would have no equality, or if it locks rows or is volatile.
-//! It also stays one if another join order could raise an error that the written order avoids.
+//! It also stays one if another join order could raise an error that the written order avoids. Its [`keys`] may still
+//! select the rows that are tested.
 //!
 //! Source: Neumann and Kemper, "Unnesting Arbitrary Queries" (2015), for simple unnesting.
+
+mod keys;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{
+    Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, Subquery, SubqueryKind, Traits, WindowCall,
+    WindowFunction,
+};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
 use super::conditions::{has_unique_index, take};
 use super::context::Context;
-use super::fallible::{has_fallible_constant, is_indexed, may_fail};
+use super::fallible::{has_fallible_constant, is_indexed, may_fail, without_time_cast};
 use super::nulls::is_never_null;
 
 /// Further subqueries of a condition stay expressions, which take less time to plan.
@@ -80,6 +86,11 @@ impl Unnesting<'_> {
 
         let volatile = take(&mut conditions, Expr::is_volatile);
         let tests = take(&mut conditions, |condition| condition.traits.has(Traits::SUBQUERY));
+        let is_never_true = |test: Test<'_>| !test.is_negated && is_empty(&test.subquery.rel);
+        if tests.iter().filter_map(|test| self.test(test)).any(is_never_true) && volatile.is_empty() {
+            return input.filter(vec![Expr::boolean(false)]);
+        }
+
         // Joins are reordered, so a subquery that may fail stays an expression behind those that precede it.
         let guarded = tests.iter().rposition(has_fallible_subquery).filter(|last| *last > 0).map_or(0, |last| last + 1);
         let guarded = if readers.may_fail { tests.len() } else { guarded };
@@ -91,10 +102,13 @@ impl Unnesting<'_> {
         let mut joins = Vec::new();
         let mut kept = Vec::new();
         for (position, test) in tests.into_iter().enumerate() {
-            match (position >= guarded && joins.len() < JOINS_MAX)
-                .then(|| self.join(&test, &left, is_only_join))
-                .flatten()
-            {
+            let may_join = position >= guarded && joins.len() < JOINS_MAX;
+            let join = may_join.then(|| self.join(&test, &left, is_only_join)).flatten();
+            let is_key = |on: &Expr| on.op == Op::Compare(Comparison::Equal) && !may_fail(on);
+            if position < JOINS_MAX && !join.as_ref().is_some_and(|(.., on)| on.iter().all(is_key)) {
+                kept.extend(self.key_hint(&test, &left));
+            }
+            match join {
                 Some(join) => joins.push(join),
                 None => kept.push(test),
             }
@@ -243,6 +257,17 @@ fn decides_test(node: &Node, kind: SubqueryKind) -> bool {
     }
 }
 
+/// Whether a condition that is never true leaves a query without rows.
+fn is_empty(rel: &Rel) -> bool {
+    match &rel.node {
+        Node::Filter(conditions) if conditions.contains(&Expr::boolean(false)) => true,
+        Node::Filter(_) | Node::Map(_) | Node::Join(JoinKind::Inner | JoinKind::Semi, _) => {
+            rel.inputs.iter().any(|input| level(|| is_empty(input)))
+        }
+        _ => false,
+    }
+}
+
 /// Whether a condition above `rel` is tested after all conditions within it.
 fn is_one_source(rel: &Rel) -> bool {
     let (conditions, source) = rel.unfiltered();
@@ -274,14 +299,8 @@ fn pull_up(rel: &mut Rel, outer: &Columns, pulled: &mut Vec<Expr>) {
 
 /// Like [`may_fail`], but knows that a comparison of an indexed expression cannot.
 fn may_fail_over(expr: &Expr, inputs: &[Rel]) -> bool {
-    let is_safe = |value: &Expr| {
-        // An index also serves a date that is compared with a timestamp. The cast fails only after the year 294,000.
-        let key = match (&value.op, &value.args[..], value.ty.base) {
-            (Op::Cast(_), [time], PgType::Timestamp | PgType::TimestampTz) if time.ty.base.category() == 'D' => time,
-            _ => value,
-        };
-        !may_fail(value) || any_scan(inputs, |scan| is_indexed(key, scan))
-    };
+    let is_safe =
+        |value: &Expr| !may_fail(value) || any_scan(inputs, |scan| is_indexed(without_time_cast(value), scan));
     match expr.op {
         Op::Compare(_) | Op::In { .. } => !expr.args.iter().all(is_safe),
         _ => may_fail(expr),
@@ -352,9 +371,35 @@ fn query_may_fail(rel: &Rel, outputs: &[Expr]) -> bool {
             found |=
                 list.iter().any(|(id, value)| used.contains(id) && (may_fail(value) || has_fallible_constant(value)))
         }
+        node if operator_may_fail(node) => found = true,
         node => node.for_each_expr(|expr| found |= may_fail_over(expr, &part.inputs) || has_fallible_constant(expr)),
     });
     found
+}
+
+/// Whether an operator may fail although none of its expressions does.
+fn operator_may_fail(node: &Node) -> bool {
+    let is_count = |count: &Expr| count.as_const().is_some_and(|count| count.is_null() || count.as_i64() >= Some(0));
+    let is_total = |name: &str, args: &[Expr]| match name {
+        "count" | "min" | "max" | "bool_and" | "bool_or" | "every" | "string_agg" | "json_agg" | "jsonb_agg" => true,
+        "sum" | "avg" => args[0].ty.base.is_integer() || args[0].ty.base == PgType::Numeric,
+        "array_agg" => !args[0].ty.base.is_array(),
+        _ => false,
+    };
+    let window_may_fail = |call: &WindowCall| match &call.function {
+        _ if call.frame.bounds.iter().any(|(_, offset)| offset.is_some()) => true,
+        WindowFunction::Aggregate(function) => !is_total(function.name, &call.args),
+        function => matches!(function, WindowFunction::Ntile | WindowFunction::NthValue | WindowFunction::User(_)),
+    };
+
+    match node {
+        Node::Limit(counts, _) => !counts.iter().all(is_count),
+        Node::Aggregate(groups) => {
+            groups.calls.iter().any(|(_, call)| call.user.is_some() || !is_total(call.function.name, &call.args))
+        }
+        Node::Window(window) => window.calls.iter().any(|(_, call)| window_may_fail(call)),
+        _ => false,
+    }
 }
 
 /// Whether a condition has a subquery, and may fail.
@@ -376,7 +421,7 @@ fn has_fallible_subquery(condition: &Expr) -> bool {
     }
 }
 
-fn locks_rows(rel: &Rel) -> bool {
+pub(super) fn locks_rows(rel: &Rel) -> bool {
     let mut found = false;
     rel.walk_with_subplans(&mut |part| found |= matches!(part.node, Node::Lock(..)));
     found

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinType, Result, internal_err};
 use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{Expr as LogicalExpr, Join, LogicalPlan};
+use datafusion::logical_expr::{BinaryExpr, Expr as LogicalExpr, Join, LogicalPlan, binary_expr};
 use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use shortcuts::Shortcut;
@@ -136,7 +136,10 @@ fn reduced_type(join: &Join, above: &[&LogicalExpr], config: &dyn OptimizerConfi
 /// A consequence of `condition` in which DataFusion recognizes the rejection of NULLs.
 fn expose_strictness(condition: &LogicalExpr) -> LogicalExpr {
     match condition {
-        LogicalExpr::IsTrue(inner) => (**inner).clone(),
+        LogicalExpr::IsTrue(inner) => expose_strictness(inner),
+        LogicalExpr::BinaryExpr(BinaryExpr { left, op, right }) if op.is_logic_operator() => {
+            level(|| binary_expr(expose_strictness(left), *op, expose_strictness(right)))
+        }
         // `NULL = ANY (array)` is never true, but is not strict either: it is false for an empty array.
         _ => tested_value(condition).map_or_else(|| condition.clone(), |value| value.clone().is_not_null()),
     }

@@ -371,7 +371,9 @@ fn equal(scan: &Scan, part: &IndexColumn, condition: &Expr) -> Option<(Equal, bo
         (Op::In { .. }, [key, array]) if is_value(scan, array) => {
             return as_key(scan, part, key).map(|is_exact| (Equal::Any(array.clone()), is_exact));
         }
-        (Op::Subquery(subquery), keys) if subquery.kind == SubqueryKind::In && subquery.outer.is_empty() => {
+        (Op::Subquery(subquery), keys)
+            if matches!(subquery.kind, SubqueryKind::In | SubqueryKind::Keys) && subquery.outer.is_empty() =>
+        {
             let position = keys.iter().position(|key| as_key(scan, part, key).is_some())?;
             (&keys[position], Equal::Rows(condition.clone(), position))
         }
@@ -435,7 +437,7 @@ fn keyset_bound(scan: &Scan, part: &[IndexColumn], arms: &[Expr]) -> Option<Boun
     follows.then(|| Bound::Compare(inclusive(by), values))
 }
 
-fn inclusive(by: Comparison) -> Comparison {
+pub(super) fn inclusive(by: Comparison) -> Comparison {
     match by {
         Comparison::Less => Comparison::LessOrEqual,
         Comparison::Greater => Comparison::GreaterOrEqual,

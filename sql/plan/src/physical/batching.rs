@@ -7,11 +7,16 @@ use sql_bind::tree::{ColumnId, Expr, JoinKind, Op, Traits};
 use sql_error::stack::level;
 
 use super::plan::{PhysicalNode, PhysicalPlan, Subplans};
+use super::properties::row_count;
 use crate::logical::Context;
 
 /// The rows in the first batch: without a limit, and below a limit that is not a constant.
 const FIRST_BATCH_ROWS: usize = 128;
 const UNKNOWN_LIMIT_ROWS: usize = 8;
+
+/// The first page of a lookup holds at least this multiple of its estimated rows, and at least so many.
+const FIRST_PAGE_MARGIN: f64 = 4.0;
+const FIRST_PAGE_ROWS_MIN: f64 = 16.0;
 
 /// Whether the executor can prefetch index lookups for a plan, given its outer rows. REQUIRES: the plan is marked.
 fn makes_lookups(plan: &PhysicalPlan) -> bool {
@@ -101,11 +106,22 @@ fn left_rows_for(plan: &PhysicalPlan, wanted: usize) -> usize {
     const MARGIN: f64 = 2.0;
 
     let (PhysicalNode::Join { .. }, [left, right]) = (&plan.node, &plan.inputs[..]) else { return wanted };
-    match right.lookup_path().find_map(PhysicalPlan::scan_below) {
-        Some(scan) if scan.statistics.is_some() => {
-            wanted.min((wanted as f64 * MARGIN * left.rows.max(1.0) / plan.rows.max(1.0)).ceil() as usize)
-        }
-        _ => wanted,
+    let expected = wanted as f64 * MARGIN * left.rows.max(1.0) / plan.rows.max(1.0);
+    if right.is_analyzed() { wanted.min(expected.ceil() as usize) } else { wanted }
+}
+
+/// Bounds the first page of a lookup below a limit. A common key may have far more rows than are estimated or wanted.
+fn limit_first_page(plan: &mut PhysicalPlan, wanted: usize) {
+    if let PhysicalNode::Scan(scan) = &mut plan.node
+        && scan.access.wanted.is_empty()
+        && scan.access.is_lookup()
+        && scan.statistics.is_some()
+        && !scan.access.is_point(&scan.table)
+        && !scan.table.is_regional()
+        && Shortcut::GradualGrowth.is_taken()
+    {
+        let rows = (wanted as f64).max(plan.rows * FIRST_PAGE_MARGIN).max(FIRST_PAGE_ROWS_MIN);
+        scan.access.wanted = vec![row_count(rows as i64)];
     }
 }
 
@@ -120,6 +136,10 @@ pub(super) enum Effects {
 
 /// Sets [`PhysicalPlan::lookahead_rows`]. `wanted` is the number of rows after which the reader is likely to stop.
 pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Subplans) -> Effects {
+    if let Some(wanted) = wanted {
+        limit_first_page(plan, wanted);
+    }
+
     let wanted_left = wanted.map(|rows| left_rows_for(plan, rows));
     let wanted_of_input = |position: usize, node: &PhysicalNode| match node {
         PhysicalNode::Limit { counts, .. } if counts[0].as_const().is_none_or(|count| !count.is_null()) => {
@@ -127,6 +147,8 @@ pub(super) fn mark(plan: &mut PhysicalPlan, wanted: Option<usize>, subplans: &Su
             Some(counts.iter().map(rows).sum::<Option<usize>>().unwrap_or(UNKNOWN_LIMIT_ROWS))
         }
         PhysicalNode::Sort { .. } | PhysicalNode::Aggregate(_) => None,
+        // Only the next row shows that a run has ended.
+        PhysicalNode::IncrementalSort { .. } | PhysicalNode::GroupAggregate(_) => wanted.map(|rows| rows + 1),
         PhysicalNode::Join { kind: JoinKind::Semi | JoinKind::Anti, .. } if position == 1 => Some(1),
         _ if position == 0 => wanted_left,
         _ => wanted,

@@ -3,9 +3,9 @@
 pub(super) mod cost;
 mod selectivity;
 
-pub(crate) use selectivity::rows_of_path;
+pub(crate) use selectivity::{UNKNOWN_LENGTH, rows_of_path};
 
-use sql_bind::tree::{Aggregate, ColumnId, Comparison, Expr, JoinKind, Op, SetKind};
+use sql_bind::tree::{Aggregate, ColumnId, Columns, Comparison, Expr, JoinKind, Op, SetKind};
 
 use super::memo::Group;
 use super::plan::{PhysicalNode, PhysicalPlan};
@@ -72,6 +72,22 @@ impl<'a> Estimator<'a> {
         !expr.uses(|id| self.analyzed.distinct(id).is_none())
     }
 
+    /// The rows with the most common value of some equal columns, times the chance that it is among so many values.
+    pub fn longest_run(&self, equal: &[Expr], values: f64) -> f64 {
+        let of_column = |id| Some(self.analyzed.commonest_rows(id)? * (values / self.analyzed.distinct(id)?).min(1.0));
+        equal.iter().flat_map(Expr::columns).filter_map(of_column).fold(0.0, f64::max)
+    }
+
+    /// Whether a column is known to have NULLs.
+    pub fn has_nulls(&self, column: ColumnId) -> bool {
+        self.analyzed.has_nulls(column)
+    }
+
+    /// The fraction of the values of a union's column that occur in one of its sources.
+    pub fn share_of_values(&self, source: ColumnId, column: ColumnId) -> Option<f64> {
+        Some((self.analyzed.distinct(source)? / self.analyzed.distinct(column)?).min(1.0))
+    }
+
     /// The number of distinct keys among so many rows.
     pub fn groups(&self, keys: &[ColumnId], rows: f64) -> f64 {
         self.analyzed.combinations(keys).map_or(rows * OTHER, |distinct| distinct.min(rows))
@@ -129,6 +145,7 @@ impl<'a> Estimator<'a> {
 
     /// The number of distinct keys in a plan's rows. A key that its leading scan looks up has only one value.
     pub fn groups_in(&self, keys: &[ColumnId], input: &PhysicalPlan) -> f64 {
+        let most = rows_with_keys(keys, input).max(1.0);
         let mut keys = keys.to_vec();
         if let Some(PhysicalNode::Scan(scan)) =
             std::iter::successors(Some(input), |plan| plan.inputs.first()).last().map(|leaf| &leaf.node)
@@ -136,7 +153,33 @@ impl<'a> Estimator<'a> {
             let equalities = scan.access.implied.iter().filter(|test| test.op == Op::Compare(Comparison::Equal));
             equalities.for_each(|equality| keys.retain(|key| !equality.uses(|id| id == *key)));
         }
-        self.groups(&keys, input.rows)
+        self.groups(&keys, input.rows).min(most)
+    }
+}
+
+/// The fewest rows of any operator that passes all these keys on. Later joins only repeat their values.
+fn rows_with_keys(keys: &[ColumnId], mut plan: &PhysicalPlan) -> f64 {
+    let mut keys = Columns::from_iter(keys.iter().copied());
+    let mut rows = plan.rows;
+    loop {
+        plan = match &plan.node {
+            PhysicalNode::Join { kind, .. }
+                if *kind != JoinKind::Full && keys.is_disjoint(&plan.inputs[1].defined()) =>
+            {
+                &plan.inputs[0]
+            }
+            PhysicalNode::Map { values } if !values.iter().any(|(_, value)| value.is_volatile()) => {
+                for (id, value) in values.iter().rev() {
+                    if keys.remove(id) {
+                        keys.extend(value.columns());
+                    }
+                }
+                &plan.inputs[0]
+            }
+            PhysicalNode::Filter { .. } | PhysicalNode::Sort { .. } => &plan.inputs[0],
+            _ => return rows,
+        };
+        rows = rows.min(plan.rows);
     }
 }
 

@@ -10,6 +10,7 @@ use datafusion::logical_expr::LogicalPlan;
 use sql_bind::tree::{Columns, Expr, Rel, Scan, Traits};
 use sql_error::stack::level;
 
+use super::facts::Facts;
 use crate::logical::{Context, LogicalNode};
 
 /// A logical operator, which stands for all physical plans that return its rows.
@@ -22,6 +23,7 @@ pub(crate) struct Group {
     pub requests: Cell<usize>,
     defined: OnceCell<Columns>,
     outer: OnceCell<Columns>,
+    facts: OnceCell<Facts>,
 }
 
 impl Group {
@@ -44,7 +46,15 @@ impl Group {
             _ => inputs.iter().fold(Traits::default(), |all, input| all | input.traits),
         };
         node.for_each_expr(|expr| traits = traits | expr.traits);
-        Group { node, inputs, traits, requests: Cell::new(0), defined: OnceCell::new(), outer: OnceCell::new() }
+        Group {
+            node,
+            inputs,
+            traits,
+            requests: Cell::new(0),
+            defined: OnceCell::new(),
+            outer: OnceCell::new(),
+            facts: OnceCell::new(),
+        }
     }
 
     /// The columns that its subtree defines.
@@ -59,6 +69,14 @@ impl Group {
     /// The columns that its subtree reads and does not define.
     pub fn outer(&self) -> &Columns {
         self.outer.get_or_init(|| &self.used() - self.defined())
+    }
+
+    /// What is known of all its rows.
+    pub fn facts(&self) -> &Facts {
+        self.facts.get_or_init(|| match self.traits.has(Traits::VOLATILE) {
+            true => Facts::default(),
+            false => Facts::of(&self.node, &Vec::from_iter(self.inputs.iter().map(|input| level(|| input.facts())))),
+        })
     }
 
     /// The columns that its subtree reads.

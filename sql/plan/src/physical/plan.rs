@@ -389,6 +389,22 @@ impl PhysicalPlan {
         if let PhysicalNode::Scan(scan) = &plan.node { Some(scan) } else { None }
     }
 
+    /// Whether it reads a table that has statistics.
+    pub(crate) fn is_analyzed(&self) -> bool {
+        let mut found = false;
+        self.walk(&mut |part| found |= matches!(&part.node, PhysicalNode::Scan(scan) if scan.statistics.is_some()));
+        found
+    }
+
+    /// Corrects the estimates of a scan, and of the filters and projections above it.
+    pub(crate) fn scale(&mut self, rows: f64, startup: f64) {
+        let per_row = self.cost.total - self.cost.startup;
+        self.rows *= rows;
+        self.cost.startup *= startup;
+        self.cost.total = self.cost.startup + per_row * rows;
+        self.inputs.iter_mut().for_each(|input| level(|| input.scale(rows, startup)));
+    }
+
     /// Whether it is certain to return at most one row.
     pub(crate) fn is_one_row(&self) -> bool {
         match &self.node {

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use sql_bind::tree::{self, Comparison, Expr, Traits};
+use sql_bind::tree::{self, Comparison, Expr, Op, Subquery, SubqueryKind, Traits};
 use sql_catalog::{IndexDescriptor, Table};
 
 /// Reads a table through an access path.
@@ -33,7 +33,7 @@ pub struct Access {
     pub is_rechecked: bool,
     /// The conditions that its path ensures, and that the plan therefore does not test.
     pub implied: Vec<Expr>,
-    /// Tests of the outer columns that are its keys. Unless all hold, its conditions would reject every row that it finds.
+    /// Tests of parameters and outer columns. Unless all hold, its conditions would reject every row that it finds.
     pub key_tests: Vec<Expr>,
     /// All its rows are needed, in whatever order.
     pub is_unordered: bool,
@@ -170,6 +170,19 @@ impl Path {
     /// The index that it is a part of.
     pub fn index_in<'t>(&self, table: &'t Table) -> &'t IndexDescriptor {
         self.index.map_or(&table.primary, |at| &table.indexes[at])
+    }
+
+    /// The subquery that gives its keys.
+    pub fn subquery(&self) -> Option<&Subquery> {
+        self.equal.iter().find_map(|equal| match equal {
+            Equal::Rows(Expr { op: Op::Subquery(subquery), .. }, _) => Some(&**subquery),
+            _ => None,
+        })
+    }
+
+    /// The hint that gives its keys. Its scan is rechecked, and may read the whole index instead.
+    pub fn hint(&self) -> Option<&Subquery> {
+        self.subquery().filter(|subquery| subquery.kind == SubqueryKind::Keys)
     }
 
     /// Whether it is a search of an inverted index.

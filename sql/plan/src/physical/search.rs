@@ -26,12 +26,13 @@ use sql_error::checkpoint;
 use sql_error::stack::level;
 
 use super::estimate::Estimator;
+use super::facts::Facts;
 use super::memo::Group;
 use super::order::{below_map, plain_column};
 use super::plan::{PhysicalNode, PhysicalPlan};
 use super::properties::{Planned, Required, row_count};
 use super::{Planner, Usage};
-use crate::logical::conditions::{conjuncts, take, take_passing};
+use crate::logical::conditions::{as_hint, conjuncts, take, take_passing};
 use crate::logical::{Context, LogicalNode};
 
 /// After this many requests, the search stops comparing alternatives. Nested choices would take exponential time.
@@ -84,10 +85,16 @@ impl<'a> Search<'a> {
         plan
     }
 
-    /// Tests conditions in their order, except that those without columns come first, and subqueries last.
+    /// Tests conditions in their order, except that those without columns come first, and subqueries last. Drops hints.
     pub fn filter(&self, plan: PhysicalPlan, mut conditions: Vec<Expr>) -> PhysicalPlan {
+        conditions.retain(|condition| as_hint(condition).is_none());
         conditions.sort_by_key(|condition| (condition.traits.has(Traits::SUBQUERY), condition.uses(|_| true)));
         if conditions.is_empty() { plan } else { self.build(PhysicalNode::Filter { conditions }, vec![plan]) }
+    }
+
+    /// Runs a plan only if its [gates](Facts) hold. Those with parameters usually do.
+    fn gated(&self, plan: PhysicalPlan, gates: Vec<Expr>) -> PhysicalPlan {
+        if gates.iter().any(|gate| gate.as_const().is_some()) { self.filter(plan, gates) } else { plan.filter(gates) }
     }
 
     /// Whether an input may be planned for more than one request.
@@ -118,6 +125,8 @@ impl<'a> Search<'a> {
 
     fn plan_filter(&self, group: &Group, own: &[Expr], mut required: Required) -> Planned {
         let (volatile, mut conditions) = conjuncts(own.to_vec());
+        // A duplicate would count twice in estimates.
+        required.conditions.retain(|test| test.traits.has(Traits::SUBQUERY) || !conditions.contains(test));
         conditions.append(&mut required.conditions);
         required.conditions = conditions;
         if volatile.is_empty() {
@@ -147,7 +156,8 @@ impl<'a> Search<'a> {
         required.conditions = take_for_inputs(group, &mut kept, required.is_lookup);
         required.is_lookup = required.is_lookup && is_correlated(&required.conditions);
         let Planned { plan, sorted } = self.plan_operator(group, required);
-        Planned { plan: self.filter(plan, kept), sorted }
+        let gates = if group.traits.has(Traits::VOLATILE) { Vec::new() } else { Facts::gates_of(&kept) };
+        Planned { plan: self.gated(self.filter(plan, kept), gates), sorted }
     }
 
     /// REQUIRES: the required conditions may be applied to the operator's inputs.

@@ -102,17 +102,15 @@ impl Printer<'_, '_> {
                 let indexes: BTreeSet<&str> = paths.iter().map(|path| &*path.index_in(table).name).collect();
                 let indexes = Vec::from_iter(indexes).join(", ");
                 let kind = if access.covering_index.is_some() { "Index Only Scan" } else { "Index Scan" };
-                PlanNode::new(kind)
+                let mut node = PlanNode::new(kind)
                     .titled(format!("{kind}{} using {indexes}", if access.reverse { " Backward" } else { "" }))
                     .with("Scan Direction", if access.reverse { "Backward" } else { "Forward" })
                     .with("Index Name", &indexes)
-                    .on(&table.name)
+                    .on(&table.name);
+                node.detail("Index Cond", Vec::from_iter(paths.iter().map(|path| self.path(table, path))).join(" OR "));
+                node
             }
         };
-        node.detail(
-            "Index Cond",
-            access.paths.iter().map(|path| self.path(table, path)).collect::<Vec<_>>().join(" OR "),
-        );
         if table.is_regional() && !access.paths.is_empty() {
             node.detail("Region Search", self.region_search(table, access));
         }

@@ -1,6 +1,6 @@
 //! Expressions and access paths as EXPLAIN writes them.
 
-use sql_bind::tree::{ColumnId, Effect, Expr, Op, SortKey, SubqueryKind};
+use sql_bind::tree::{ColumnId, Effect, Expr, Op, SortKey, Subquery, SubqueryKind, WindowFunction};
 use sql_catalog::Table;
 use sql_error::stack::level;
 use sql_plan::physical::{Bound, Equal, Path, PhysicalNode, PhysicalPlan, SearchOperator};
@@ -9,16 +9,31 @@ use sql_types::{Datum, to_text};
 use super::Printer;
 use crate::report::Constants;
 
-/// A computed column is called by its expression up to this length, and else by its number.
+/// A computed column is called by its expression up to this length. Nested names could otherwise grow exponentially.
 const NAME_BYTES_MAX: usize = 120;
 
 impl Printer<'_, '_> {
     pub(super) fn name_columns(&mut self, rel: &PhysicalPlan) {
         rel.inputs.iter().for_each(|input| level(|| self.name_columns(input)));
         let names: Vec<(ColumnId, String)> = match &rel.node {
-            PhysicalNode::Map { values: list } | PhysicalNode::Functions { calls: list, .. } => {
-                list.iter().map(|(id, expr)| (*id, self.expr(expr))).collect()
+            PhysicalNode::Map { values } => values.iter().map(|(id, expr)| (*id, self.expr(expr))).collect(),
+            PhysicalNode::Functions { calls, ordinality } => {
+                let number = ordinality.map(|id| (id, "ordinality".to_owned()));
+                calls.iter().map(|(id, call)| (*id, self.expr(call))).chain(number).collect()
             }
+            PhysicalNode::Values { columns, .. } => numbered("\"*VALUES*\"", columns),
+            PhysicalNode::WorkTable { columns, .. } => numbered("worktable", columns),
+            PhysicalNode::Cte { cte, columns } => numbered(&cte.name, columns),
+            PhysicalNode::SharedCte { name, columns, .. } | PhysicalNode::Supplied { name, columns, .. } => {
+                numbered(name, columns)
+            }
+            PhysicalNode::SetOperation(set) => {
+                let first = set.sources.iter().take(1).flatten().map(|id| self.column(*id));
+                set.columns.iter().copied().zip(first).collect()
+            }
+            PhysicalNode::Window(window) => Vec::from_iter(window.calls.iter().map(|(id, call)| {
+                (*id, format!("{}({}) OVER (?)", window_function_name(&call.function), self.list(&call.args, ", ")))
+            })),
             PhysicalNode::System { table, first } => rel
                 .columns
                 .iter()
@@ -34,7 +49,7 @@ impl Printer<'_, '_> {
                 .collect(),
             _ => return,
         };
-        self.names.extend(names.into_iter().filter(|(_, name)| name.len() <= NAME_BYTES_MAX));
+        self.names.extend(names.into_iter().map(|(id, name)| (id, shortened(name))));
     }
 
     pub(super) fn column(&self, id: ColumnId) -> String {
@@ -103,10 +118,10 @@ impl Printer<'_, '_> {
             Op::Effect(Effect::Statistic(function)) => call(function.name()),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
-            Op::Subquery(subquery) if subquery.kind == SubqueryKind::In => {
-                format!("({} IN (SubPlan {}))", call(""), subquery.id)
+            Op::Subquery(subquery) if matches!(subquery.kind, SubqueryKind::In | SubqueryKind::Keys) => {
+                format!("({} IN ({}))", call(""), subplan_name(subquery))
             }
-            Op::Subquery(subquery) => format!("(SubPlan {})", subquery.id),
+            Op::Subquery(subquery) => format!("({})", subplan_name(subquery)),
             other @ (Op::Let | Op::Case | Op::Coalesce | Op::Any | Op::Array | Op::Row) => {
                 call(&format!("{other:?}").to_uppercase())
             }
@@ -149,5 +164,41 @@ impl Printer<'_, '_> {
         let mut tests = Vec::from_iter(equal.filter(|text| !text.is_empty()).chain(bounds));
         tests.dedup();
         tests.join(" AND ")
+    }
+}
+
+fn shortened(name: String) -> String {
+    if name.len() <= NAME_BYTES_MAX {
+        return name;
+    }
+    format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)])
+}
+
+fn numbered(relation: &str, columns: &[ColumnId]) -> Vec<(ColumnId, String)> {
+    columns.iter().zip(1..).map(|(id, number)| (*id, format!("{relation}.column{number}"))).collect()
+}
+
+fn window_function_name(function: &WindowFunction) -> &str {
+    match function {
+        WindowFunction::RowNumber => "row_number",
+        WindowFunction::Rank => "rank",
+        WindowFunction::DenseRank => "dense_rank",
+        WindowFunction::PercentRank => "percent_rank",
+        WindowFunction::CumeDist => "cume_dist",
+        WindowFunction::Ntile => "ntile",
+        WindowFunction::Lag => "lag",
+        WindowFunction::Lead => "lead",
+        WindowFunction::FirstValue => "first_value",
+        WindowFunction::LastValue => "last_value",
+        WindowFunction::NthValue => "nth_value",
+        WindowFunction::Aggregate(aggregate) => aggregate.name,
+        WindowFunction::User(aggregate) => &aggregate.name,
+    }
+}
+
+pub(super) fn subplan_name(subquery: &Subquery) -> String {
+    match subquery.kind {
+        SubqueryKind::Keys => format!("Keys of SubPlan {}", !subquery.id),
+        _ => format!("SubPlan {}", subquery.id),
     }
 }

@@ -5,7 +5,6 @@
 //! Source: Selinger and others, "Access Path Selection in a Relational Database Management System" (1979).
 
 mod extended;
-mod moment;
 mod sources;
 
 use std::cmp::Ordering;
@@ -17,7 +16,8 @@ use sql_error::stack::level;
 use sql_functions::like_prefix;
 use sql_types::{Datum, compare};
 
-use crate::logical::conditions::implied;
+use crate::logical::conditions::{as_hint, implied};
+use crate::logical::moment;
 use crate::physical::prefix::required_prefix;
 use crate::physical::scan::{Bound, Equal, Path, SearchOperator};
 
@@ -26,6 +26,9 @@ pub(crate) const EQUAL: f64 = 0.01;
 const BETWEEN: f64 = 0.005;
 const PATTERN: f64 = 0.05;
 pub(crate) const OTHER: f64 = 0.3;
+
+/// How many values a list is taken to have that is not known yet.
+pub(crate) const UNKNOWN_LENGTH: f64 = 10.0;
 
 /// What statistics tell of the columns of a plan.
 #[derive(Default)]
@@ -57,6 +60,17 @@ impl<'a> Analyzed<'a> {
     /// How many values a column has, where that is known.
     pub fn distinct(&self, id: ColumnId) -> Option<f64> {
         self.column_by_id(id)?.distinct
+    }
+
+    /// The rows of a column's table that have its most common value.
+    pub fn commonest_rows(&self, id: ColumnId) -> Option<f64> {
+        let column = self.column_by_id(id)?;
+        Some(column.rows * column.statistics.common_fractions.first()?)
+    }
+
+    /// Whether a column is known to have NULLs.
+    pub fn has_nulls(&self, id: ColumnId) -> bool {
+        self.column_by_id(id).is_some_and(|column| column.statistics.null_fraction > 0.0)
     }
 
     /// How many combinations of values these columns have, where that is known. One that is computed counts as those it is made of.
@@ -173,6 +187,7 @@ impl<'a> Analyzed<'a> {
 
     fn other(&self, condition: &Expr) -> Option<f64> {
         Some(match (&condition.op, &condition.args[..]) {
+            _ if as_hint(condition).is_some() => 1.0,
             _ if self.is_empty() => return None,
             (Op::And, parts) => self.all(parts),
             (Op::Or, parts) => {
@@ -186,6 +201,7 @@ impl<'a> Analyzed<'a> {
             (Op::IsNull, [value]) => self.column(value)?.statistics.null_fraction,
             (Op::In { .. }, [value, array]) => match self.column(value) {
                 Some(column) => column.among(array),
+                None if array.op == Op::Array => (EQUAL * array.args.len() as f64).min(OTHER),
                 None => (EQUAL * array.as_const()?.elements().len() as f64).min(OTHER),
             },
             (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
@@ -313,8 +329,6 @@ impl<'a> Column<'a> {
     }
 
     fn among(self, list: &Expr) -> f64 {
-        /// How many values a list is taken to have that is not known yet.
-        const UNKNOWN_LENGTH: f64 = 10.0;
         let of_array = |array: &Datum| array.elements().iter().map(|value| self.equal(Some(value))).sum();
         let length = if matches!(list.op, Op::Array) { list.args.len() as f64 } else { UNKNOWN_LENGTH };
         list.as_const().map_or(length * self.equal(None), of_array).min(1.0)
@@ -326,7 +340,8 @@ impl<'a> Column<'a> {
     }
 
     fn within(self, bounds: &[(Comparison, &Expr)]) -> f64 {
-        let guess = if bounds.len() > 1 { BETWEEN } else { OTHER };
+        let has_side = |side| bounds.iter().any(|(by, _)| by.holds(side));
+        let guess = if has_side(Ordering::Less) && has_side(Ordering::Greater) { BETWEEN } else { OTHER };
         let values: Option<Vec<_>> =
             bounds.iter().map(|(_, value)| moment::approximate(value, self.analyzed_ns)).collect();
         values

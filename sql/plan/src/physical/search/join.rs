@@ -19,6 +19,7 @@ use sql_bind::tree::{Expr, JoinKind, Traits};
 use super::{Search, probe};
 use crate::logical::LogicalNode;
 use crate::logical::conditions::{conjuncts, take};
+use crate::physical::facts::Facts;
 use crate::physical::memo::Group;
 use crate::physical::plan::PhysicalNode;
 use crate::physical::properties::{Planned, Required};
@@ -32,12 +33,17 @@ pub(super) fn plan(search: &Search<'_>, group: &Group, mut required: Required) -
         _ => {}
     }
 
-    let graph = Graph::new(search, group, std::mem::take(&mut required.conditions), required.is_unordered);
+    let facts = match group.traits.has(Traits::VOLATILE) {
+        true => Facts::default(),
+        false => group.facts().clone().with(&required.conditions),
+    };
+    let graph = Graph::new(search, group, &facts, std::mem::take(&mut required.conditions), required.is_unordered);
     required.is_unordered &= graph.volatile.is_empty() && graph.items.iter().all(|item| item.volatile.is_empty());
 
     let mut inputs = Inputs::new(search, &graph, required);
     let choice = enumerate::cheapest(&mut inputs);
-    build::plan(inputs, &choice)
+    let Planned { plan, sorted } = build::plan(inputs, &choice);
+    Planned { plan: search.gated(plan, facts.gates), sorted }
 }
 
 fn full(search: &Search<'_>, group: &Group, on: &[Expr], required: Required) -> Planned {

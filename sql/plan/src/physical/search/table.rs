@@ -1,20 +1,25 @@
-//! Plans the scan of a table: by the most selective index, or by one that has the required order.
+//! Plans the scan of a table: by the most selective index, by one that has the required order, or by the keys of a hint.
 
 use shortcuts::Shortcut;
 use sql_bind::tree::{self, Expr, Op};
 use sql_catalog::Table;
 
 use super::{Search, sort};
-use crate::physical::estimate::rows_read;
+use crate::logical::conditions::{as_hint, take};
+use crate::physical::estimate::{UNKNOWN_LENGTH, cost, rows_read};
+use crate::physical::facts::Facts;
 use crate::physical::index_only::covering_index;
 use crate::physical::order::{collator_for, distinguished_column, is_of_table, provided_by_index};
-use crate::physical::plan::{PhysicalNode, PhysicalPlan};
+use crate::physical::plan::{Cost, PhysicalNode, PhysicalPlan};
 use crate::physical::properties::{OrderKey, Planned, Required, row_count};
 use crate::physical::scan::{Access, Bound, Equal, Path, Scan};
 use crate::physical::{access, partitions};
 
 /// The additional rows of a lookup whose rows other lookups may reject. Only a first page has those prefetched.
 const SPARE_ROWS: i64 = 7;
+
+/// The most that a first page grows to for the rows which a scan's own conditions reject.
+const FILTERED_PAGE_ROWS: f64 = 16.0;
 
 /// Costs decide between two indexes only if they differ by this factor, and the selective one reads this many rows.
 /// Statistics may be old, and matching rows may cluster at the far end of an index.
@@ -29,16 +34,67 @@ struct Candidate {
 
 pub(super) fn plan(search: &Search<'_>, scan: &tree::Scan, mut required: Required) -> Planned {
     required.order.retain(|_| Shortcut::IndexOrder.is_enabled());
-    let is_only_use = required.order.is_empty() && scan.membership.is_none();
+    if let Some(first) = required.order.first_mut()
+        && is_not_null(scan, first).is_some_and(|test| required.conditions.contains(&test))
+    {
+        first.nulls_first = None;
+    }
+
+    let hints = take(&mut required.conditions, |condition| as_hint(condition).is_some());
+    let is_only_use = required.order.is_empty() && scan.membership.is_none() && hints.is_empty();
     let mut conditions =
         if is_only_use { std::mem::take(&mut required.conditions) } else { required.conditions.clone() };
 
     let access = access::choose(scan, &mut conditions);
     let selective = build(search, scan, Candidate { access, conditions }, &required);
-    if selective.sorted == required.order.len() {
-        return selective;
+    let best = match selective.sorted == required.order.len() {
+        true => selective,
+        false => by_ordered_index(search, scan, &selective, &required).unwrap_or(selective),
+    };
+    hints.iter().fold(best, |best, hint| by_hint(search, scan, hint, &best, &required).unwrap_or(best))
+}
+
+/// A scan that looks up the keys of a hint, if that costs less than testing the subquery for the rows of the `plain` scan.
+fn by_hint(
+    search: &Search<'_>,
+    scan: &tree::Scan,
+    hint: &Expr,
+    plain: &Planned,
+    required: &Required,
+) -> Option<Planned> {
+    let chosen = plain.plan.scan_below()?;
+    let is_large = scan.statistics.is_some() && rows_read(chosen) >= COMPARED_ROWS_MIN;
+    if chosen.access.is_lookup()
+        || scan.table.is_regional()
+        || !Shortcut::ReversedSemiJoins.select(false, is_large, true)
+    {
+        return None;
     }
-    by_ordered_index(search, scan, &selective, &required).unwrap_or(selective)
+
+    let candidate = |index: Option<usize>| {
+        let mut conditions = [std::slice::from_ref(hint), &required.conditions].concat();
+        let access = access::along(scan, index, &mut conditions)?;
+        access.paths[0].hint()?;
+        Some(build(search, scan, Candidate { access, conditions }, required))
+    };
+    let is_usable = |at: &usize| !scan.table.indexes[*at].is_invalid && Shortcut::SecondaryIndexes.is_enabled();
+    let indexes = (0..scan.table.indexes.len()).filter(is_usable);
+    let candidates = std::iter::once(None).chain(indexes.map(Some)).filter_map(candidate);
+    let mut hinted = candidates.min_by(|one, other| one.plan.cost.total.total_cmp(&other.plan.cost.total))?;
+
+    let keys = search.planner.subplan(as_hint(hint)?);
+    let plan = &mut hinted.plan;
+    plan.scale(UNKNOWN_LENGTH.recip(), 1.0);
+    let total = keys.cost.total + cost::of_lookups(plan.cost, keys.rows);
+    plan.scale(keys.rows, 1.0);
+    plan.cost = Cost { startup: keys.cost.total, total, shared: keys.cost.total };
+
+    // Under a limit, the plain scan reads until enough of its rows have passed the subquery.
+    let wanted =
+        if required.order.is_empty() { required.wanted_rows() } else { rows_before_stop(search, plain, required) };
+    let tested = plain.plan.rows * (wanted / plan.rows.max(1.0)).min(1.0);
+    let pays = total < plain.plan.cost_of(tested) + (tested - plan.rows).max(0.0) * cost::JOINED_ROW;
+    Shortcut::ReversedSemiJoins.is_taken_if(pays).then_some(hinted)
 }
 
 /// The cheapest scan that provides more of the order than the most selective one, if it is worth its cost.
@@ -55,8 +111,10 @@ fn by_ordered_index(
 
     let candidate = |index: Option<usize>| {
         let mut conditions = required.conditions.clone();
-        if index.is_some_and(|at| scan.table.indexes[at].predicate.is_some()) {
-            conditions.extend(without_nulls(scan, &required.order[0]));
+        // If the requester discards NULLs, a partial index need not have them.
+        if index.is_some_and(|at| scan.table.indexes[at].predicate.is_some()) && required.order[0].nulls_first.is_none()
+        {
+            conditions.extend(is_not_null(scan, &required.order[0]).filter(|test| !conditions.contains(test)));
         }
         let access = access::along(scan, index, &mut conditions)?;
         let is_as_narrow =
@@ -85,11 +143,11 @@ fn by_ordered_index(
     })
 }
 
-/// A condition that may be added if the requester discards NULLs. A partial index may need it.
-fn without_nulls(scan: &tree::Scan, key: &OrderKey) -> Option<Expr> {
+/// The condition that a sort key is not NULL.
+fn is_not_null(scan: &tree::Scan, key: &OrderKey) -> Option<Expr> {
     let id = key.values.iter().filter_map(distinguished_column).find(|id| scan.position(*id).is_some())?;
     let column = Expr::column(id, scan.table.columns[id - scan.first].full_type());
-    key.nulls_first.is_none().then(|| Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![column])]))
+    Some(Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![column])]))
 }
 
 /// The rows that a scan returns until the wanted ones are known. A partial order adds a run of rows with equal keys.
@@ -115,10 +173,27 @@ fn build(search: &Search<'_>, scan: &tree::Scan, candidate: Candidate, required:
         access.is_unordered = Shortcut::BulkReads.is_taken();
     }
     access::guard(&mut access, &conditions);
+    if !conditions.is_empty() {
+        access.key_tests.extend(Facts::gates_of(&[&access.implied[..], &conditions].concat()));
+    }
 
     let mut scan = Scan { source: scan.clone(), access };
+    allow_for_filter(search, &mut scan, &conditions, required.wanted_rows());
     partitions::add_tests(&mut scan, &required.conditions);
     Planned { plan: search.filter(estimated(search, scan), conditions), sorted }
+}
+
+/// Enlarges a tiny first page, if the conditions are likely to reject most of it. A locking scan would conflict more.
+fn allow_for_filter(search: &Search<'_>, scan: &mut Scan, conditions: &[Expr], wanted: f64) {
+    if wanted >= FILTERED_PAGE_ROWS || scan.statistics.is_none() || scan.membership.is_some() || scan.access.is_lookup()
+    {
+        return;
+    }
+
+    let extra = (wanted / search.estimator.selectivity(conditions)).min(FILTERED_PAGE_ROWS) - wanted;
+    if extra > wanted && search.used_columns().is_some() && Shortcut::ScanPages.is_enabled() {
+        scan.access.wanted.push(row_count(extra as i64));
+    }
 }
 
 /// The cost of a scan depends on whether its index has all columns. That is decided again once the plan is pruned.
@@ -129,7 +204,18 @@ fn estimated(search: &Search<'_>, mut scan: Scan) -> PhysicalPlan {
         let own = used.range(scan.first..scan.first + scan.table.columns.len());
         scan.access.covering_index = covering_index(&scan, &Vec::from_iter(own.copied()));
     }
-    search.build(PhysicalNode::Scan(Box::new(scan)), Vec::new())
+
+    let keys = match &scan.access.paths[..] {
+        [path] if path.hint().is_none() && scan.statistics.is_some() => {
+            path.subquery().map(|query| search.planner.subplan(query).rows)
+        }
+        _ => None,
+    };
+    let mut plan = search.build(PhysicalNode::Scan(Box::new(scan)), Vec::new());
+    if let Some(keys) = keys.filter(|keys| *keys < UNKNOWN_LENGTH) {
+        plan.scale(keys / UNKNOWN_LENGTH, 1.0);
+    }
+    plan
 }
 
 /// Chooses the direction that provides most of an order. Returns the number of provided keys.

@@ -11,10 +11,11 @@ use super::{Search, sort};
 use crate::logical::LogicalNode;
 use crate::logical::conditions::{may_fail, rename, take};
 use crate::physical::memo::Group;
-use crate::physical::order::below_map;
+use crate::physical::order::{below_map, plain_column};
 use crate::physical::partitions;
 use crate::physical::plan::{PhysicalNode, PhysicalPlan, SetOperation};
 use crate::physical::properties::{OrderKey, Planned, Required};
+use crate::physical::scan::Equal;
 
 /// An input, and the request in terms of its columns.
 struct Branch<'a> {
@@ -72,9 +73,42 @@ pub(super) fn plan(search: &Search<'_>, group: &Group, set: &tree::SetOperation,
         }
     }
 
-    let unordered =
-        |branch: Branch<'_>| search.plan(branch.group, Required { order: Vec::new(), ..branch.required }).plan;
+    let unordered = |branch: Branch<'_>| {
+        let mut plan = search.plan(branch.group, Required { order: Vec::new(), ..branch.required }).plan;
+        discount_lookup(search, &mut plan, &set.columns, branch.sources);
+        plan
+    };
     search.build(PhysicalNode::SetOperation(Box::new(node)), branches.into_iter().map(unordered).collect()).into()
+}
+
+/// An unknown key is estimated as if it existed, but a partition has only some of the keys. By the partition key, the other
+/// partitions are not even searched.
+fn discount_lookup(
+    search: &Search<'_>,
+    plan: &mut PhysicalPlan,
+    columns: &[ColumnId],
+    sources: &[ColumnId],
+) -> Option<()> {
+    let scan = plan.scan_below()?;
+    let levels = &scan.membership.as_ref()?.levels;
+    let [path] = &scan.access.paths[..] else { return None };
+    if !matches!(path.equal.first()?, Equal::Value(key) | Equal::Any(key) if key.as_const().is_none()) {
+        return None;
+    }
+    let key = scan.first + scan.table.position_of_id(path.index_in(&scan.table).columns[0].column_id)?;
+
+    let is_by_key = |level: &&PartitionLevel| matches!(&level.keys[..], [(_, only)] if only.as_column() == Some(key));
+    if let Some(level) = levels.iter().find(is_by_key).filter(|_| scan.access.is_lookup()) {
+        let share = (level.map.partitions().len() as f64).recip();
+        plan.scale(share, share);
+        return Some(());
+    }
+
+    let aliases = if let PhysicalNode::Map { values } = &plan.node { &values[..] } else { &[] };
+    let alias = aliases.iter().find(|(_, value)| plain_column(value) == Some(key)).map_or(key, |(id, _)| *id);
+    let column = columns[sources.iter().position(|source| [key, alias].contains(source))?];
+    plan.scale(search.estimator.share_of_values(key, column)?, 1.0);
+    Some(())
 }
 
 /// The leading keys that can be computed from the union's columns, even for rows that are discarded later.

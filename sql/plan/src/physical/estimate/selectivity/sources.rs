@@ -11,9 +11,6 @@ use crate::physical::memo::Group;
 /// Bounds the work for long chains of WITH queries, each of which is planned by itself.
 const TRACED_CTES_MAX: usize = 16;
 
-/// A column whose distinct values are at least this fraction of its rows has other values in each input of a union.
-const DISJOINT_FRACTION_MIN: f64 = 0.5;
-
 impl<'a> Analyzed<'a> {
     pub fn of(root: &'a Group) -> Self {
         let mut groups = Vec::new();
@@ -53,10 +50,9 @@ impl<'a> Analyzed<'a> {
             let rows: f64 = sources.clone().map(|column| column.rows).sum();
             let Some(largest) = sources.max_by(|one, other| one.rows.total_cmp(&other.rows)) else { continue };
 
-            let distinct = largest.distinct.map(|distinct| match distinct / largest.rows {
-                fraction if fraction >= DISJOINT_FRACTION_MIN => fraction * rows,
-                _ => distinct,
-            });
+            let present = largest.rows * (1.0 - largest.statistics.null_fraction);
+            let distinct =
+                largest.distinct.map(|distinct| extrapolated(distinct, present, rows / largest.rows.max(1.0)));
             self.derived.insert(*id, Column { rows, distinct, ..largest });
         }
     }
@@ -83,4 +79,19 @@ impl<'a> Analyzed<'a> {
             self.derived.extend(self.column_by_id(*source).map(|column| (*id, column)));
         }
     }
+}
+
+/// The distinct values among `factor` times as many rows, if all rows are drawn evenly from one set of values.
+fn extrapolated(distinct: f64, rows: f64, factor: f64) -> f64 {
+    const BISECTIONS: usize = 16;
+
+    // With a mean of `draws` rows for each possible value, this fraction of the values occurs.
+    let seen = |draws: f64| -(-draws).exp_m1();
+    let duplicates = (rows / distinct.max(1.0)).max(1.0);
+    let (mut low, mut high) = (0.0, duplicates);
+    for _ in 0..BISECTIONS {
+        let draws = f64::midpoint(low, high);
+        if draws / seen(draws) < duplicates { low = draws } else { high = draws }
+    }
+    distinct * seen(high * factor.max(1.0)) / seen(high)
 }

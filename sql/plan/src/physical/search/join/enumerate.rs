@@ -37,6 +37,12 @@ const ORDERED_HASH_FACTOR: f64 = 8.0;
 /// Matching rows are rarely spread evenly, so a limit is assumed to need this many times their share of the input.
 const LIMIT_MARGIN: f64 = 2.0;
 
+/// Below a limit, this many times as many lookups count as cheap, because their number is estimated pessimistically.
+const LIMITED_LOOKUPS_FACTOR: f64 = 4.0;
+
+/// The chance to skip a cheaper side does not affect the order.
+const SKIPPED_COST_MIN: f64 = 100.0;
+
 /// The number of runs that are assumed to share the hash tables of a correlated join.
 const CORRELATED_RUNS: f64 = 10.0;
 
@@ -237,6 +243,9 @@ impl Enumerator<'_, '_> {
         let rows = (left.rows * side.fanout).clamp(1.0, ROWS_MAX);
         let (cost, is_hashed) = self.method(side, (left.rows * self.fraction).max(1.0));
         let (total, _) = self.method(side, left.rows);
+        // A side is not read if no row reaches it, so the cheaper of two unrelated sides should come first.
+        let may_be_skipped = side.is_analyzed && !side.is_connected && cost > SKIPPED_COST_MIN;
+        let cost = if may_be_skipped { cost * -(-left.rows).exp_m1() } else { cost };
         let items = match &right {
             Right::Side(side) => 1 << self.inputs.sides[*side].item,
             Right::Tree(tree) => tree.items,
@@ -258,7 +267,8 @@ impl Enumerator<'_, '_> {
         let hashed = side.hash_table.map_or(f64::INFINITY, |table| factor * (table + rows * side.compared.max(1.0)));
         let Some(lookup) = side.lookup else { return (hashed, true) };
 
-        let looked_up = cost::of_lookups(lookup, rows);
+        let parts = if self.fraction < 1.0 { LIMITED_LOOKUPS_FACTOR } else { 1.0 };
+        let looked_up = cost::of_lookups(lookup, rows / parts) * parts - lookup.shared * (parts - 1.0);
         match side.is_analyzed {
             true => (looked_up.min(hashed), hashed < looked_up),
             false => (looked_up.min(hashed.max(TABLE_ROWS)), hashed.is_finite() && rows > UNANALYZED_LOOKUPS_MAX),

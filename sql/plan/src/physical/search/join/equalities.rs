@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op};
 use sql_types::PgType;
 
+use crate::physical::facts::Facts;
 use crate::physical::order::plain_column;
 
 /// A larger class gets no further equalities, since their number is quadratic.
@@ -66,6 +67,26 @@ impl Constants {
             }
         }
         has_changed
+    }
+}
+
+/// Adds `key = value` for the join keys whose value only a view or subquery states. `is_open` selects the keys that need it.
+pub(super) fn add_known_values(
+    conditions: &mut Vec<Expr>,
+    of_semi_joins: &[&Expr],
+    facts: &Facts,
+    is_open: impl Fn(ColumnId) -> bool,
+) {
+    let stated = Facts::default().with(conditions);
+    let equalities = conditions.iter().chain(of_semi_joins.iter().copied()).filter_map(sides);
+    let known = BTreeMap::from_iter(equalities.flatten().filter_map(|key| {
+        let id = plain_column(key)?;
+        let value = facts.value_of(id).filter(|value| are_alike(key, value))?;
+        (stated.value_of(id).is_none() && is_open(id)).then(|| (id, equal(key, value)))
+    }));
+
+    for condition in known.into_values() {
+        conditions.extend((!conditions.contains(&condition)).then_some(condition));
     }
 }
 

@@ -7,9 +7,11 @@ use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op, Traits};
 use sql_error::stack::level;
 
-use super::equalities::{Constants, Owners, add_transitive};
+use super::equalities::{Constants, Owners, add_known_values, add_transitive};
 use crate::logical::LogicalNode;
-use crate::logical::conditions::{conjuncts, implied, is_leakproof, may_fail, take};
+use crate::logical::conditions::{as_hint, conjuncts, has_fallible_constant, implied, is_leakproof, may_fail, take};
+use crate::physical::access::inclusive;
+use crate::physical::facts::Facts;
 use crate::physical::memo::Group;
 use crate::physical::order::plain_column;
 use crate::physical::search::Search;
@@ -65,7 +67,7 @@ pub(super) struct Graph<'a> {
 
 impl<'a> Graph<'a> {
     /// The joins at the top of `group`, with additional conditions on their result.
-    pub fn new(search: &Search<'_>, group: &'a Group, mut above: Vec<Expr>, is_unordered: bool) -> Self {
+    pub fn new(search: &Search<'_>, group: &'a Group, facts: &Facts, mut above: Vec<Expr>, is_unordered: bool) -> Self {
         let mut graph = Graph::default();
         let mut conditions = Vec::new();
         graph.gather(group, &mut conditions, &mut (ItemSet::BITS - 1));
@@ -74,7 +76,16 @@ impl<'a> Graph<'a> {
 
         conditions.append(&mut above);
         (graph.volatile, conditions) = conjuncts(conditions);
-        conditions.extend(graph.restrictions(&conditions));
+        if Shortcut::Simplification.is_enabled() {
+            conditions.extend(graph.restrictions(&conditions));
+        }
+        conditions.retain(|test| as_hint(test).is_none() || graph.owners_of(&test.columns()).is_power_of_two());
+        let is_open = |id: ColumnId| {
+            let item = graph.owners.get(&id).map(|owner| &graph.items[*owner]);
+            item.is_some_and(|item| item.kind == JoinKind::Inner && item.group.facts().value_of(id).is_none())
+        };
+        let semi_joins = graph.items.iter().filter(|item| item.kind == JoinKind::Semi);
+        add_known_values(&mut conditions, &Vec::from_iter(semi_joins.flat_map(|item| &item.on)), facts, is_open);
         let constants = Constants::propagate(&mut conditions, &graph.owners);
         conditions = conjuncts(conditions).1;
 
@@ -89,7 +100,7 @@ impl<'a> Graph<'a> {
             let group = item.group;
             group.traits.has(Traits::VOLATILE)
                 || (!item.is_test()
-                    && ((only_filters && item.kind == JoinKind::Inner && !is_unordered && group.is_sorted())
+                    && ((only_filters && item.kind == JoinKind::Inner && !is_unordered && has_visible_order(group))
                         || may_be_endless(group)))
         };
         graph.keeps_filtered_order = graph.items.iter().any(is_fixed);
@@ -179,14 +190,33 @@ impl<'a> Graph<'a> {
         Condition { needs: self.owners_of(&expr.columns()), expr, class, is_guarded: false }
     }
 
-    /// The conditions on single items that follow from ORs which may fail. DataFusion has derived those of the other ORs.
+    /// The conditions on single items that follow from ORs and row comparisons. DataFusion has derived those of plain ORs over
+    /// plain joins.
     fn restrictions(&self, conditions: &[Expr]) -> Vec<Expr> {
         let mut derived = Vec::new();
-        for or in conditions.iter().filter(|or| or.op == Op::Or && may_fail(or)) {
-            let inner = self.items.iter().filter(|item| item.kind == JoinKind::Inner);
+        let has_lateral = self.items.iter().any(|item| item.is_dependent && !item.is_test());
+        let was_withheld = |or: &Expr| {
+            (has_lateral && !has_fallible_constant(or))
+                || or.traits.has(Traits::SUBQUERY)
+                || !is_leakproof(or, &or.columns())
+        };
+        for or in conditions.iter().filter(|or| or.op == Op::Or && was_withheld(or)) {
+            let is_open = |item: &&Item<'_>| item.kind == JoinKind::Inner && !item.group.traits.has(Traits::VOLATILE);
+            let inner = self.items.iter().filter(is_open);
             derived.extend(inner.filter_map(|item| implied(or, item.group.defined())));
         }
-        conjuncts(derived).1
+        derived.extend(conditions.iter().filter_map(|condition| self.leading_bound(condition)));
+        conjuncts(derived).1.into_iter().filter(|condition| !conditions.contains(condition)).collect()
+    }
+
+    /// The bound `a.x >= $1`, which follows from `(a.x, b.y) > ($1, $2)`.
+    fn leading_bound(&self, condition: &Expr) -> Option<Expr> {
+        let (Op::CompareRows(by), [key, value, ..]) = (&condition.op, &condition.args[..]) else { return None };
+        let spans_items = self.owners_of(&condition.columns()).count_ones() > 1;
+        let item = &self.items[*self.owners.get(&plain_column(key)?)?];
+        let applies =
+            spans_items && !item.group.traits.has(Traits::VOLATILE) && matches!(value.op, Op::Const(_) | Op::Param(_));
+        applies.then(|| Expr::test(Op::Compare(inclusive(*by)), vec![key.clone(), value.clone()]))
     }
 
     fn add_conditions(&mut self, mut exprs: Vec<Expr>) {
@@ -299,6 +329,14 @@ impl Item<'_> {
     pub fn is_test(&self) -> bool {
         matches!(self.kind, JoinKind::Semi | JoinKind::Anti)
     }
+}
+
+/// Whether a reader may rely on the order of a subquery. The order of a window's partitions is an accident.
+fn has_visible_order(group: &Group) -> bool {
+    let spine = std::iter::successors(Some(group), |group| group.inputs.first());
+    let mut above_sort = spine.take_while(|group| !matches!(group.node, LogicalNode::Sort { .. }));
+    group.is_sorted()
+        && !above_sort.any(|group| matches!(&group.node, LogicalNode::Window(window) if !window.partition.is_empty()))
 }
 
 /// Whether a condition is a NOT IN, or has a correlated subquery that cannot serve as a join key.

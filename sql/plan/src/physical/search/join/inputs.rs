@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use sql_bind::tree::{Aggregate, Columns, Expr, JoinKind, LockWait, Traits};
+use sql_bind::tree::{Aggregate, Columns, Comparison, Expr, JoinKind, LockWait, Op, Traits};
 
 use super::equalities::copy_bounds;
 use super::graph::{Graph, Item, ItemSet};
 use crate::logical::conditions::may_fail;
 use crate::physical::dependencies::is_unique;
 use crate::physical::estimate::{UNKNOWN_ROWS, cost, fanout};
+use crate::physical::order::plain_column;
 use crate::physical::plan::{Cost, PhysicalNode, PhysicalPlan};
 use crate::physical::properties::{OrderKey, Planned, Required, row_count};
 use crate::physical::search::probe::{self, Lookup, guard_keys, key_side, may_replan};
@@ -153,7 +154,18 @@ impl<'a> Inputs<'a> {
                 .map(|_| self.plain_start(position))
                 .filter(|start| start.sorted > 0),
         };
-        self.graph.items.iter().enumerate().filter_map(start).collect()
+        let mut starts = Vec::from_iter(self.graph.items.iter().enumerate().filter_map(start));
+
+        // With only the first key in order, a limit waits for a whole run of equal keys. Another start may avoid that risk.
+        let is_finer = |start: &Start| start.sorted > 1 && start.cost.startup < start.cost.total;
+        if !self.required.wanted.is_empty() && starts.iter().any(is_finer) {
+            for start in starts.iter_mut().filter(|start| start.sorted == 1) {
+                let run = self.search.estimator.longest_run(&self.required.order[0].values, start.rows);
+                start.cost.startup += run * cost::JOINED_ROW;
+                start.cost.total += run * cost::JOINED_ROW;
+            }
+        }
+        starts
     }
 
     fn plain_start(&self, item: usize) -> Start {
@@ -178,7 +190,7 @@ impl<'a> Inputs<'a> {
         let (own, guards): (Vec<_>, Vec<_>) =
             untested.into_iter().partition(|condition| condition.uses(|id| group.defined().contains(&id)));
         let mut request = Required {
-            conditions: [guards, local.clone(), own, self.implied_bounds(item)].concat(),
+            conditions: [guards, local.clone(), own, self.implied_bounds(item), self.without_nulls(item)].concat(),
             ..required.clone()
         };
         request.may_reject |=
@@ -212,6 +224,22 @@ impl<'a> Inputs<'a> {
         copy_bounds(&equalities, matched.flat_map(|item| item.local.clone()).collect(), items[item].group.defined())
     }
 
+    /// IS NOT NULL for a leading sort key that is also a join key. Its NULLs have no partners, and may all come first.
+    fn without_nulls(&self, item: usize) -> Vec<Expr> {
+        let Graph { items, conditions, .. } = self.graph;
+        let group = items[item].group;
+        let is_joined = |id| {
+            let mut equalities = conditions.iter().filter(|test| test.expr.op == Op::Compare(Comparison::Equal));
+            equalities.any(|test| test.expr.args.iter().any(|side| plain_column(side) == Some(id)))
+        };
+        let key = self.required.order.first().and_then(|key| key.value_over(group.defined()));
+        let key = key.filter(|key| {
+            !group.traits.has(Traits::VOLATILE)
+                && key.as_column().is_some_and(|id| is_joined(id) && self.search.estimator.has_nulls(id))
+        });
+        Vec::from_iter(key.map(|key| Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![key.clone()])])))
+    }
+
     /// The right side of a semi join, with one row for each key.
     fn distinct_start(&self, item: usize) -> Option<Start> {
         let Inputs { search, graph, .. } = self;
@@ -221,20 +249,23 @@ impl<'a> Inputs<'a> {
         computed.retain(|(id, value)| value.as_column() != Some(*id));
 
         let mut untested = graph.exprs(&graph.ready(1 << item, &[]));
-        let mut plan = match computed.is_empty() && !untested.is_empty() {
+        let is_distinct = computed.is_empty() && is_unique(group, &keys);
+        let wanted = if is_distinct { self.required.wanted.clone() } else { Vec::new() };
+        let mut plan = match computed.is_empty() && !(untested.is_empty() && wanted.is_empty()) {
             true => {
-                search.plan(group, Required::matching([local.clone(), std::mem::take(&mut untested)].concat())).plan
+                let conditions = [local.clone(), std::mem::take(&mut untested)].concat();
+                search.plan(group, Required { wanted, may_reject: true, ..Required::matching(conditions) }).plan
             }
             false => self.wholes[item].clone(),
         };
-        let needs_grouping = !plan.is_one_row() && (!computed.is_empty() || !is_unique(group, &keys));
+        let needs_grouping = !plan.is_one_row() && !is_distinct;
         plan = search.map(plan, computed);
         if needs_grouping {
             let distinct = Aggregate { keys: Vec::from_iter(keys), ..Aggregate::default() };
             plan = search.build(PhysicalNode::Aggregate(Box::new(distinct)), vec![plan]);
         }
 
-        let rows = if is_analyzed(&plan) { plan.rows } else { plan.rows.min(UNKNOWN_ROWS) };
+        let rows = if plan.is_analyzed() { plan.rows } else { plan.rows.min(UNKNOWN_ROWS) };
         Some(Start { item, rows, cost: plan.cost, sorted: 0, plan: Some(plan), untested })
     }
 
@@ -270,7 +301,7 @@ impl<'a> Inputs<'a> {
         if item.is_test() {
             request.wanted = vec![row_count(1)];
         } else if whole.rows * self.search.estimator.selectivity(conditions) > self.required.wanted_rows()
-            && is_analyzed(whole)
+            && whole.is_analyzed()
         {
             request.wanted.clone_from(&self.required.wanted);
             request.may_reject = true;
@@ -292,7 +323,7 @@ impl<'a> Inputs<'a> {
     ) -> SideEstimate {
         let estimator = &self.search.estimator;
         let defined = item.group.defined();
-        let is_analyzed = is_analyzed(whole);
+        let is_analyzed = whole.is_analyzed();
         let keys = Vec::from_iter(conditions.iter().filter(|condition| key_side(condition, defined).is_some()));
 
         let mut matches = match lookup {
@@ -343,12 +374,6 @@ impl<'a> Inputs<'a> {
 /// A sort would compute such an expression for rows that the joins discard.
 fn may_fail_or_vary(expr: &Expr) -> bool {
     may_fail(expr) || expr.is_volatile()
-}
-
-fn is_analyzed(plan: &PhysicalPlan) -> bool {
-    let mut found = false;
-    plan.walk(&mut |part| found |= matches!(&part.node, PhysicalNode::Scan(scan) if scan.statistics.is_some()));
-    found
 }
 
 /// The items that have to come first, or else those that are known to be empty and so save reading the others.
