@@ -9,11 +9,15 @@
 //! The checksum covers the encrypted bytes, which tells damage from a wrong passphrase.
 
 use bytes::{Buf, BufMut, Bytes};
+use sql_destination::is_sealed;
 use sql_error::SqlError;
 use xxhash_rust::xxh3::xxh3_64;
 
 const MAGIC: &[u8] = b"MRDNBKUP";
 const VERSION: u16 = 1;
+
+const HEADER_BYTES: usize = MAGIC.len() + size_of::<u16>();
+const CHECKSUM_BYTES: usize = size_of::<u64>();
 
 const COMPRESSION_LEVEL: i32 = 1;
 
@@ -27,9 +31,17 @@ pub(crate) enum Defect {
     UnknownVersion(u16),
 }
 
+/// Whether a file may contain unencrypted data.
+///
+/// Leases and completion markers contain none. Restores and retention write them even for unencrypted backups.
+pub fn has_plaintext(file: &Bytes) -> bool {
+    let body = file.get(HEADER_BYTES..file.len().saturating_sub(CHECKSUM_BYTES)).filter(|_| file.starts_with(MAGIC));
+    body.map_or(!file.is_empty(), |body| !body.is_empty() && !is_sealed(body))
+}
+
 /// The file with this body.
 pub(crate) fn wrap(body: &[u8]) -> Bytes {
-    let mut file = Vec::with_capacity(MAGIC.len() + size_of::<u16>() + body.len() + size_of::<u64>());
+    let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + CHECKSUM_BYTES);
     file.put_slice(MAGIC);
     file.put_u16(VERSION);
     file.put_slice(body);

@@ -132,3 +132,12 @@ fn jobs() {
 fn a_probe_is_a_zero_and_the_hash_of_its_task() {
     assert_eq!(probe_for(b"")[..], *b"\x00\x2d\x06\x80\x05\x38\xd3\x94\xc2");
 }
+
+#[test]
+fn only_sealed_and_empty_files_have_no_plaintext() {
+    let blocks = file::append_block(Vec::new(), b"content").unwrap();
+    let sealed = sql_destination::Key::from_bytes(&[7; 48]).unwrap().seal("name", &blocks).unwrap();
+
+    let files = [file::wrap(&blocks), "x".into(), file::wrap(&sealed), file::wrap(&[]), Bytes::new()];
+    assert_eq!(files.map(|file| file::has_plaintext(&file)), [true, true, false, false, false]);
+}

@@ -53,6 +53,7 @@ pub use buffers::Buffers;
 pub use chain::{Chain, LATEST};
 pub use collection::list;
 pub use dispatch::{Dispatcher, serve};
+pub use file::has_plaintext;
 pub use job::{JOB_KIND, TrialPlanner, register};
 pub use last_success::last_success_ns;
 pub use leases::{ReadLease, delete_unless_used, is_busy};

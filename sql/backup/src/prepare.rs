@@ -79,7 +79,8 @@ impl Prepared {
 /// Checks the targets, the privileges, the destination and the backup to be continued.
 ///
 /// # Errors
-/// 42501 for a missing privilege; 22023 or 55000 if the chain cannot be continued; those of the destination.
+/// 42501 for a missing privilege, or an unencrypted backup to this node if its store is encrypted; 22023 or 55000 if the
+/// chain cannot be continued; those of the destination.
 pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, SqlError>> {
     Box::pin(async move {
         node.cluster.require(Feature::BACKUP)?;
@@ -89,6 +90,9 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
             roles.require_superuser("back up the cluster")?;
         }
         node.destinations.authorize(&roles, &request.collection, sql_destination::Usage::Write).await?;
+        if request.passphrase.is_none() {
+            node.destinations.check_plaintext_allowed(&request.collection).await?;
+        }
 
         let (mut payload, parent) = locate(node, &request).await?;
         let (manifest, selection) = plan_permitted(node, &payload, parent.as_ref(), request.owner).await?;

@@ -14,7 +14,7 @@ use crate::destination::{Backend, Destination, Storage};
 use crate::directory::Directory;
 use crate::location::{Location, Place};
 use crate::memory::MemoryStore;
-use crate::request::{FileRequest, FileResponse};
+use crate::request::{FileRequest, FileResponse, Operation};
 use crate::s3::{Bucket, S3Config};
 
 /// The number of S3 clients that are cached with their connections.
@@ -38,6 +38,7 @@ pub enum Root {
 pub struct Destinations {
     node_id: u64,
     local: Arc<dyn Backend>,
+    refuses_plaintext: bool,
     call_node: CallNode,
     /// Newest first.
     buckets: Mutex<Vec<Arc<Bucket>>>,
@@ -51,7 +52,21 @@ impl Destinations {
             Root::Memory(store) => Arc::new(store),
             Root::Disabled => Arc::new(Disabled),
         };
-        Destinations { node_id, local, call_node, buckets: Mutex::default() }
+        Destinations { node_id, local, refuses_plaintext: false, call_node, buckets: Mutex::default() }
+    }
+
+    /// Refuses to store the files for which `has_plaintext` holds in this node's root, whichever node sends them.
+    #[must_use]
+    pub fn refusing_plaintext(self, has_plaintext: fn(&Bytes) -> bool) -> Self {
+        let local = Arc::new(EncryptedOnly { root: self.local, has_plaintext });
+        Destinations { local, refuses_plaintext: true, ..self }
+    }
+
+    /// Fails if the URL is in this node's root, and that refuses plaintext.
+    pub(crate) fn check_plaintext_allowed(&self, url: &str) -> Result<(), SqlError> {
+        let is_local =
+            || Location::parse(url).is_ok_and(|url| matches!(url.place, Place::Node(id) if id == self.node_id));
+        if self.refuses_plaintext && is_local() { Err(plaintext_refusal()) } else { Ok(()) }
     }
 
     /// Opens a URL without contacting its store.
@@ -102,6 +117,28 @@ impl Backend for OtherNode {
             FileResponse::decode(answer).map_err(SqlError::internal)?.into_result()
         })
     }
+}
+
+/// The root of a node whose store is encrypted.
+struct EncryptedOnly {
+    root: Arc<dyn Backend>,
+    has_plaintext: fn(&Bytes) -> bool,
+}
+
+impl Backend for EncryptedOnly {
+    fn execute<'a>(&'a self, request: &'a FileRequest) -> BoxFuture<'a, Result<FileResponse, SqlError>> {
+        if request.operation() == Operation::Put && (self.has_plaintext)(&request.data) {
+            return Box::pin(async { Err(plaintext_refusal()) });
+        }
+        self.root.execute(request)
+    }
+}
+
+/// The remedy is in the message, because a hint would not reach another node.
+fn plaintext_refusal() -> SqlError {
+    SqlError::denied(
+        "a node with an encrypted store does not accept unencrypted backups: take a full backup WITH encryption_passphrase",
+    )
 }
 
 struct Disabled;

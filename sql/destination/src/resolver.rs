@@ -76,6 +76,17 @@ impl Resolver {
         }
     }
 
+    /// Reports early that this node would refuse an unencrypted backup at a URL. Other nodes refuse its first file.
+    ///
+    /// # Errors
+    /// 42501; 42704 for an unknown connection.
+    pub async fn check_plaintext_allowed(&self, url: &str) -> Result<(), SqlError> {
+        match connection_name(url) {
+            Some(name) => self.destinations.check_plaintext_allowed(&self.connection(name).await?.url),
+            None => self.destinations.check_plaintext_allowed(url),
+        }
+    }
+
     /// Opens a URL without contacting its store. REQUIRES: [`Resolver::authorize`] has accepted it.
     ///
     /// # Errors

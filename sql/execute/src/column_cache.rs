@@ -142,10 +142,10 @@ impl Pages {
 
 impl ColumnCache {
     /// It does without a file that cannot be made.
-    pub fn new(size: &ColumnCacheSize, tasks: Tasks) -> Self {
+    pub fn new(size: &ColumnCacheSize, is_encrypted: bool, tasks: Tasks) -> Self {
         let file = size.file.as_ref().filter(|room| room.capacity_bytes > 0 && size.memory_bytes > 0);
         let file = file.and_then(|room| {
-            let made = ColumnFile::create(room);
+            let made = ColumnFile::create(room, is_encrypted);
             made.inspect_err(
                 |error| tracing::warn!(%error, "failed to create the column cache file; caching in memory only"),
             )

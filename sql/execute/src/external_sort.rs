@@ -32,7 +32,6 @@ pub struct ExternalSort {
     state: State,
 }
 
-#[derive(Default)]
 struct State {
     run_bytes: usize,
     pushed_bytes: usize,
@@ -48,8 +47,8 @@ struct State {
 
 impl ExternalSort {
     /// One that gathers `run_bytes` in memory.
-    pub fn new(tasks: Tasks, run_bytes: usize) -> Self {
-        ExternalSort { tasks, state: State { run_bytes: run_bytes.max(1), ..State::default() } }
+    pub fn new(tasks: Tasks, run_bytes: usize, is_encrypted: bool) -> Self {
+        ExternalSort { tasks, state: State::new(run_bytes, is_encrypted) }
     }
 
     /// Counts its file against a role's limit.
@@ -81,7 +80,8 @@ impl ExternalSort {
     /// # Errors
     /// 58030 when the file cannot be read back.
     pub async fn next(&mut self) -> Result<Option<BulkBatch>, SqlError> {
-        let mut state = std::mem::take(&mut self.state);
+        let empty = State::new(self.state.run_bytes, self.state.file.is_encrypted);
+        let mut state = std::mem::replace(&mut self.state, empty);
         let (batch, state) = self.tasks.blocking(move || (state.next(), state)).await;
         self.state = state;
         batch.map_err(|error| SqlError::new(code::IO_ERROR, format!("could not read from a temporary file: {error}")))
@@ -89,12 +89,25 @@ impl ExternalSort {
 }
 
 impl State {
+    fn new(run_bytes: usize, is_encrypted: bool) -> Self {
+        State {
+            run_bytes: run_bytes.max(1),
+            pushed_bytes: 0,
+            run: BulkBatch::default(),
+            file: RunFile::new(is_encrypted),
+            charge: None,
+            merge: None,
+            passed: Vec::new(),
+            is_ended: false,
+        }
+    }
+
     fn next(&mut self) -> io::Result<Option<BulkBatch>> {
         if let Some(run) = self.put_run_away() {
             return Ok(Some(run));
         }
         if self.merge.is_none() && (self.is_ended || self.file.runs() >= RUNS_MAX) {
-            self.merge = Some(std::mem::take(&mut self.file).into_merge()?);
+            self.merge = Some(self.file.merge()?);
         }
         let Some(merge) = &mut self.merge else { return Ok(None) };
         let batch = merge.take(self.run_bytes)?;

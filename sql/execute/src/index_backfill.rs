@@ -21,8 +21,7 @@ pub struct IndexBackfill {
 impl IndexBackfill {
     /// `has_writers` says whether clients maintain the indexes meanwhile. REQUIRES: the transaction is historical.
     pub fn new(running: &Running, has_writers: bool) -> Self {
-        let sort =
-            ExternalSort::new(running.resources.tasks.clone(), SORT_BYTES).charged_to(running.memory.pool().share());
+        let sort = running.external_sort(SORT_BYTES);
         IndexBackfill { snapshot: running.transaction.clone(), sort, has_writers }
     }
 

@@ -43,6 +43,7 @@ mod sequences;
 mod size;
 mod spill;
 mod step_rows;
+mod temp_file;
 mod transaction_id;
 mod vanished;
 

@@ -21,6 +21,7 @@ use crate::column_cache::{ColumnCache, ColumnCacheSize};
 use crate::cursor_position::CursorPosition;
 use crate::deferred::{Check, DeferredChecks, Subject};
 use crate::engine::Engine;
+use crate::external_sort::ExternalSort;
 use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::profile::Profile;
@@ -60,7 +61,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// With threads from `query_tasks`, and so much memory for statements.
+    /// With threads from `query_tasks`, and so much memory for statements. `is_encrypted` applies to all temporary files.
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
@@ -72,9 +73,10 @@ impl Resources {
         memory_bytes: usize,
         node_memory_bytes: usize,
         column_cache: &ColumnCacheSize,
+        is_encrypted: bool,
     ) -> Result<Self, SqlError> {
         let memory = Pool::new(memory_bytes);
-        let engine = Engine::new(SpillSpace::new(memory.clone()))?;
+        let engine = Engine::new(SpillSpace::new(memory.clone(), is_encrypted))?;
         let apart = Apart::new(query_tasks).with_pool(&memory);
         let stats = Arc::new(NodeStats::new((database.now()?.wall_ns / 1_000).cast_signed()));
         peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
@@ -89,7 +91,7 @@ impl Resources {
             child_searches: sql_plan::foreign_key::ChildSearches::default(),
             engine,
             system_rows: sql_pg_catalog::RowCache::default(),
-            columns: ColumnCache::new(column_cache, tasks.clone()),
+            columns: ColumnCache::new(column_cache, is_encrypted, tasks.clone()),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),
         })
@@ -170,6 +172,12 @@ impl Running {
         let limit_kib = self.view.settings.integer("temp_file_limit");
         let space = self.resources.engine.spill_space.part(self.memory.pool(), limit_kib.map(|kib| (kib as u64) << 10));
         space.counted(&self.resources.stats, &self.view)
+    }
+
+    /// A sort of index entries, whose file counts against the role's limit.
+    pub(crate) fn external_sort(&self, run_bytes: usize) -> ExternalSort {
+        let is_encrypted = self.resources.engine.spill_space.is_encrypted();
+        ExternalSort::new(self.resources.tasks.clone(), run_bytes, is_encrypted).charged_to(self.memory.pool().share())
     }
 
     /// Logs a key of one of a table's constraints, so that the commit can repeat its check.

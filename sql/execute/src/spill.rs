@@ -10,9 +10,7 @@ pub(crate) use batches::{BatchFile, SpilledBatch};
 pub(crate) use hash_file::{HashFile, Value};
 pub(crate) use paged::PagedBytes;
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -22,6 +20,8 @@ use sql_context::memory::Pool;
 use sql_context::share::{Charge, Limit, reserve_left};
 use sql_error::{SqlError, code};
 use sql_stats::{Counter, NodeStats};
+
+use crate::temp_file::TempFile;
 
 type Result<T> = std::result::Result<T, SqlError>;
 
@@ -42,6 +42,7 @@ pub(crate) struct SpillSpace {
     quotas: Vec<Arc<Quota>>,
     /// Where files are counted, and for which database.
     counted: Option<(Arc<NodeStats>, u32)>,
+    is_encrypted: bool,
 }
 
 #[derive(Debug)]
@@ -52,8 +53,14 @@ struct Quota {
 
 impl SpillSpace {
     /// For a node whose statements share this pool.
-    pub fn new(memory: Arc<Pool>) -> Self {
-        SpillSpace { memory: memory.clone(), quotas: Vec::new(), counted: None }.part(&memory, Some(NODE_BYTES_MAX))
+    pub fn new(memory: Arc<Pool>, is_encrypted: bool) -> Self {
+        let unlimited = SpillSpace { memory: memory.clone(), quotas: Vec::new(), counted: None, is_encrypted };
+        unlimited.part(&memory, Some(NODE_BYTES_MAX))
+    }
+
+    /// Whether the node encrypts its temporary files.
+    pub fn is_encrypted(&self) -> bool {
+        self.is_encrypted
     }
 
     /// A part of this space for the role of a pool, with a limit of its own.
@@ -130,33 +137,45 @@ impl Drop for DiskUsage {
     }
 }
 
-/// A file without a name, so that no crash leaves it behind.
-struct SpillFile {
-    file: File,
+/// A temporary file that counts against the quotas of a [`SpillSpace`].
+pub(crate) struct SpillFile {
+    pub(crate) file: TempFile,
+    len: usize,
     usage: DiskUsage,
 }
 
 impl SpillFile {
-    fn create(space: &SpillSpace) -> Result<Self> {
-        Ok(SpillFile { file: tempfile::tempfile().map_err(|error| file_error(&error))?, usage: space.usage() })
+    /// See [`TempFile::unnamed`].
+    pub fn create(space: &SpillSpace) -> Result<Self> {
+        SpillFile::new(TempFile::unnamed(&std::env::temp_dir(), space.is_encrypted), space)
     }
 
-    fn len(&self) -> usize {
-        self.usage.bytes() as usize
+    /// See [`TempFile::named`].
+    pub fn create_named(space: &SpillSpace) -> Result<Self> {
+        SpillFile::new(TempFile::named(&std::env::temp_dir(), space.is_encrypted), space)
     }
 
-    fn append(&mut self, bytes: &[u8]) -> Result<()> {
-        let end = self.len();
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
         self.usage.grow(bytes.len() as u64).map_err(|error| file_error(&error))?;
-        self.overwrite(end, bytes)
+        self.overwrite(self.len, bytes)?;
+        self.len += bytes.len();
+        Ok(())
+    }
+
+    pub fn read(&self, offset: usize, bytes: &mut [u8]) -> Result<()> {
+        self.file.read_at(bytes, offset as u64).map_err(|error| file_error(&error))
+    }
+
+    fn new(file: io::Result<TempFile>, space: &SpillSpace) -> Result<Self> {
+        Ok(SpillFile { file: file.map_err(|error| file_error(&error))?, len: 0, usage: space.usage() })
     }
 
     fn overwrite(&mut self, offset: usize, bytes: &[u8]) -> Result<()> {
-        self.file.write_all_at(bytes, offset as u64).map_err(|error| file_error(&error))
-    }
-
-    fn read(&self, offset: usize, bytes: &mut [u8]) -> Result<()> {
-        self.file.read_exact_at(bytes, offset as u64).map_err(|error| file_error(&error))
+        self.file.write_at(bytes, offset as u64).map_err(|error| file_error(&error))
     }
 }
 

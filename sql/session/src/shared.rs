@@ -71,6 +71,8 @@ pub struct SqlSettings {
     pub notification_retention_ms: u64,
     /// Where the node keeps the files of `nodelocal://` destinations.
     pub external_io: Root,
+    /// Whether the node's store is encrypted. It then encrypts its temporary files, and stores no unencrypted backup.
+    pub is_encrypted: bool,
     /// The values of read-only settings that describe the node, such as `port`.
     pub reported: Vec<(&'static str, String)>,
 }
@@ -90,6 +92,7 @@ impl Default for SqlSettings {
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
             external_io: Root::Memory(MemoryStore::default()),
+            is_encrypted: false,
             reported: Vec::new(),
         }
     }
@@ -141,7 +144,7 @@ impl Shared {
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
         let sessions = Arc::new(Sessions::new((database.now()?.wall_ns / 1_000) as i64));
         let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone(), tasks.clone());
-        let destinations = destinations::start(node_id, settings.external_io, &peers, cluster.clone(), tasks.clone());
+        let destinations = destinations::start(node_id, &settings, &peers, cluster.clone(), tasks.clone());
         let poll_interval = Duration::from_millis(settings.notification_poll_ms);
         let retention = Duration::from_millis(settings.notification_retention_ms);
         let resources = Resources::new(
@@ -152,6 +155,7 @@ impl Shared {
             settings.query_memory_bytes,
             settings.node_memory_bytes,
             &settings.column_cache,
+            settings.is_encrypted,
         )?;
         let job_cluster = job_cluster::Adapter::new(&cluster, &database, &manager, &peers, &sessions);
         let backups = Arc::new(sql_backup::Node {
@@ -191,7 +195,12 @@ impl Shared {
             sessions,
             connection_slots: ConnectionSlots::new(settings.connections),
         });
-        let detached = Shared::detached_sessions(Arc::downgrade(&shared));
+        Shared::start_background_work(&shared);
+        Ok(shared)
+    }
+
+    fn start_background_work(shared: &Arc<Shared>) {
+        let detached = Shared::detached_sessions(Arc::downgrade(shared));
         shared.tasks.spawn("migrate definitions", sql_schema::start_migration(&shared.schema_node(), detached.clone()));
         if let Some(task) = sql_schema::add_template1(&shared.schema_node()) {
             shared.tasks.spawn("add template1", task);
@@ -199,9 +208,8 @@ impl Shared {
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups, sql_restore::plan_trials);
-        garbage::start(&shared);
-        statistics::start(&shared);
-        Ok(shared)
+        garbage::start(shared);
+        statistics::start(shared);
     }
 
     /// The services that schema changes use.

@@ -19,6 +19,7 @@ mod definitions;
 mod depth;
 mod distributed;
 mod early_stops;
+mod encryption;
 mod execution_modes;
 mod flows;
 mod foreign_key_plans;

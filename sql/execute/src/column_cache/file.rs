@@ -7,15 +7,15 @@
 //!
 //! The file has no name, so no crash leaves it behind, and is never synced. What is read is checked against a checksum in memory.
 
-use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+
+use crate::temp_file::TempFile;
 
 pub(super) const BLOCK_BYTES: usize = 8 << 10;
 
@@ -33,7 +33,7 @@ pub struct ColumnFileRoom {
 /// See the module. Reads and writes block.
 #[derive(Debug)]
 pub(crate) struct ColumnFile {
-    pub(super) file: File,
+    pub(super) file: TempFile,
     capacity_blocks: u32,
     free_bytes_min: u64,
     blocks: Mutex<Blocks>,
@@ -64,11 +64,11 @@ pub(crate) struct Extent {
 
 impl ColumnFile {
     /// An empty one.
-    pub fn create(room: &ColumnFileRoom) -> io::Result<Arc<Self>> {
+    pub fn create(room: &ColumnFileRoom, is_encrypted: bool) -> io::Result<Arc<Self>> {
         let ColumnFileRoom { ref directory, capacity_bytes, free_bytes_min } = *room;
         let capacity_blocks = u32::try_from(capacity_bytes / BLOCK_BYTES as u64).unwrap_or(u32::MAX);
         Ok(Arc::new(ColumnFile {
-            file: tempfile::tempfile_in(directory)?,
+            file: TempFile::unnamed(directory, is_encrypted)?,
             capacity_blocks,
             free_bytes_min,
             blocks: Mutex::default(),
@@ -87,13 +87,17 @@ impl ColumnFile {
 
     /// Fails with `StorageFull` where it has not the room, or its disk is nearly full.
     pub fn write(self: &Arc<Self>, bytes: &[u8]) -> io::Result<Extent> {
-        let disk = rustix::fs::fstatvfs(&self.file)?;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < self.free_bytes_min {
+        if self.file.free_disk_bytes()? < self.free_bytes_min {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let blocks = self.allocate(bytes.len().div_ceil(BLOCK_BYTES)).ok_or(io::ErrorKind::StorageFull)?;
         let extent = Extent { file: self.clone(), blocks, length: bytes.len(), checksum: crc32c::crc32c(bytes) };
-        extent.pieces().try_for_each(|(piece, offset)| self.file.write_all_at(&bytes[piece], offset))?;
+
+        for (piece, offset) in extent.pieces() {
+            // The blocks' previous contents may be damaged, which must not fail this write.
+            self.file.discard(offset..offset + piece.len().next_multiple_of(BLOCK_BYTES) as u64);
+            self.file.write_at(&bytes[piece], offset)?;
+        }
         Ok(extent)
     }
 
@@ -114,7 +118,7 @@ impl Extent {
     /// Fails with `InvalidData` where the file has other bytes than were written.
     pub fn read(&self) -> io::Result<Bytes> {
         let mut bytes = vec![0; self.length];
-        self.pieces().try_for_each(|(piece, offset)| self.file.file.read_exact_at(&mut bytes[piece], offset))?;
+        self.pieces().try_for_each(|(piece, offset)| self.file.file.read_at(&mut bytes[piece], offset))?;
         if crc32c::crc32c(&bytes) != self.checksum {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the checksum of a column does not match"));
         }

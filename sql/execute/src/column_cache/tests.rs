@@ -1,18 +1,17 @@
-use std::os::unix::fs::FileExt;
-
 use futures::executor::block_on;
 use sql_types::{Datum, Numeric, PgType};
 
 use super::*;
 use crate::columns::ColumnBuilder;
+use crate::temp_file::tests::MARKER;
 
 fn room(blocks: usize) -> ColumnFileRoom {
     let capacity_bytes = (blocks * file::BLOCK_BYTES) as u64;
     ColumnFileRoom { directory: std::env::temp_dir(), capacity_bytes, free_bytes_min: 0 }
 }
 
-fn file(blocks: usize) -> Arc<ColumnFile> {
-    ColumnFile::create(&room(blocks)).unwrap()
+fn file(blocks: usize, is_encrypted: bool) -> Arc<ColumnFile> {
+    ColumnFile::create(&room(blocks), is_encrypted).unwrap()
 }
 
 /// Compresses values, which must all come back as they were, in both ways, after they have been in a file.
@@ -22,7 +21,7 @@ fn compressed(ty: PgType, values: &[Datum]) -> Arc<Column> {
     values.iter().for_each(|value| builder.push(value));
     let (mut kept, mut slot) = (Kept::Memory(Arc::new(Column::compress(&builder.finish().unwrap()))), Datum::Null);
     let in_memory = kept.load().unwrap();
-    kept.store(&file(100)).unwrap();
+    kept.store(&file(100, false)).unwrap();
     let column = kept.load().unwrap();
     let reversed = column.take(&Vec::from_iter((0..values.len() as u32).rev()), &data_type).unwrap();
     for (at, value) in values.iter().enumerate() {
@@ -73,9 +72,10 @@ fn page(start: u8, column: u32, index: u64) -> CachedPage {
     CachedPage { keys: [start.clone(), start.clone()], span: Span { start, end }, validator, rows: 1, columns }
 }
 
-fn cache(memory_bytes: usize, file_blocks: usize) -> ColumnCache {
+fn cache(memory_bytes: usize, file_blocks: usize, is_encrypted: bool) -> ColumnCache {
     let file = Some(room(file_blocks));
-    ColumnCache::new(&ColumnCacheSize { memory_bytes, file }, Tasks::deterministic(tokio::runtime::Handle::current()))
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    ColumnCache::new(&ColumnCacheSize { memory_bytes, file }, is_encrypted, tasks)
 }
 
 /// Scans pages, and offers those that are missing. Answers how many were not.
@@ -92,7 +92,7 @@ fn hits(cache: &ColumnCache, starts: std::ops::Range<u8>) -> usize {
 
 #[tokio::test]
 async fn a_table_that_is_too_large_keeps_its_part_until_another_is_wanted_instead() {
-    let cache = cache(10 * page(0, 1, 1).bytes(), 0);
+    let cache = cache(10 * page(0, 1, 1).bytes(), 0, false);
     assert_eq!([hits(&cache, 0..30), hits(&cache, 0..30), hits(&cache, 0..30)], [0, 10, 10]);
     let other: Vec<_> = (0..10).map(|_| hits(&cache, 100..110)).collect();
     assert_eq!((other[1], other[9]), (0, 10));
@@ -101,7 +101,7 @@ async fn a_table_that_is_too_large_keeps_its_part_until_another_is_wanted_instea
 
 #[tokio::test]
 async fn columns_are_joined_only_under_one_validator() {
-    let cache = cache(1 << 20, 0);
+    let cache = cache(1 << 20, 0, false);
     let columns_after = |page: CachedPage| {
         block_on(cache.offer(page.clone()));
         let Found::Page(kept) = cache.find(&page.span) else { panic!("it is kept") };
@@ -112,22 +112,24 @@ async fn columns_are_joined_only_under_one_validator() {
 
 #[test]
 fn the_blocks_of_a_file_are_used_again_in_any_order() {
-    let (file, random, mut kept) = (file(12), clock::Random::from_seed(1), Vec::new());
-    for _ in 0..300 {
-        let bytes = Vec::from_iter((0..random.range(0, 40_000)).map(|_| random.next_u64() as u8));
-        while !file.has_room_for(bytes.len()) {
-            assert_eq!(file.write(&bytes).unwrap_err().kind(), std::io::ErrorKind::StorageFull);
-            kept.swap_remove(random.range(0, kept.len() as u64) as usize);
+    for is_encrypted in [false, true] {
+        let (file, random, mut kept) = (file(12, is_encrypted), clock::Random::from_seed(1), Vec::new());
+        for _ in 0..300 {
+            let bytes = Vec::from_iter((0..random.range(0, 40_000)).map(|_| random.next_u64() as u8));
+            while !file.has_room_for(bytes.len()) {
+                assert_eq!(file.write(&bytes).unwrap_err().kind(), std::io::ErrorKind::StorageFull);
+                kept.swap_remove(random.range(0, kept.len() as u64) as usize);
+            }
+            kept.push((file.write(&bytes).unwrap(), bytes));
+            assert!(kept.iter().all(|(extent, bytes)| extent.read().unwrap() == bytes));
         }
-        kept.push((file.write(&bytes).unwrap(), bytes));
-        assert!(kept.iter().all(|(extent, bytes)| extent.read().unwrap() == bytes));
+        assert!(file.file.bytes_on_disk().len() <= 12 * file::BLOCK_BYTES);
     }
-    assert!(file.file.metadata().unwrap().len() <= 12 * file::BLOCK_BYTES as u64);
 }
 
 #[test]
 fn a_file_leaves_the_last_room_of_its_disk_alone() {
-    let file = ColumnFile::create(&ColumnFileRoom { free_bytes_min: u64::MAX, ..room(1) }).unwrap();
+    let file = ColumnFile::create(&ColumnFileRoom { free_bytes_min: u64::MAX, ..room(1) }, false).unwrap();
     assert_eq!(file.write(b"column").unwrap_err().kind(), std::io::ErrorKind::StorageFull);
 }
 
@@ -136,18 +138,41 @@ async fn what_finds_no_memory_goes_to_the_file_and_is_forgotten_if_that_is_damag
     let (key, values) = (ColumnKey(1, 0, Vec::new()), Vec::from_iter((0..3_800).map(|n| Datum::Int8(n << 20))));
     let column = Kept::Memory(compressed(PgType::Int8, &values));
     let wide = |start| CachedPage { columns: [(key.clone(), column.clone())].into(), ..page(start, 1, 1) };
-    // Memory for two such pages, and a file for three.
-    let cache = cache(3 * wide(0).bytes(), 3 * 2);
-    (0..8).for_each(|start| block_on(cache.offer(wide(start))));
-    let last_value = |start| {
-        let Found::Page(page) = cache.find(&wide(start).span) else { return None };
-        let mut value = Datum::Null;
-        block_on(cache.columns(&page, std::slice::from_ref(&key)))?[0].load(PgType::Int8, 3_799, &mut value).unwrap();
-        value.as_i64()
-    };
-    assert_eq!((0..8).filter(|start| last_value(*start) == Some(3_799 << 20)).count(), 5);
-    cache.file.as_ref().unwrap().file.write_all_at(b"damage", 100).unwrap();
-    assert_eq!(Vec::from_iter((0..5).filter(|start| last_value(*start).is_none())), [2]);
-    cache.offer(wide(2)).await;
-    assert_eq!(last_value(2), Some(3_799 << 20));
+    for is_encrypted in [false, true] {
+        // Memory for two such pages, and a file for three.
+        let cache = cache(3 * wide(0).bytes(), 3 * 2, is_encrypted);
+        (0..8).for_each(|start| block_on(cache.offer(wide(start))));
+        let last_value = |start| {
+            let Found::Page(page) = cache.find(&wide(start).span) else { return None };
+            let mut value = Datum::Null;
+            block_on(cache.columns(&page, std::slice::from_ref(&key)))?[0]
+                .load(PgType::Int8, 3_799, &mut value)
+                .unwrap();
+            value.as_i64()
+        };
+        assert_eq!((0..8).filter(|start| last_value(*start) == Some(3_799 << 20)).count(), 5);
+        cache.file.as_ref().unwrap().file.damage(b"damage", 100);
+        assert_eq!(Vec::from_iter((0..5).filter(|start| last_value(*start).is_none())), [2]);
+        cache.offer(wide(2)).await;
+        assert_eq!(last_value(2), Some(3_799 << 20));
+    }
+}
+
+#[test]
+fn cached_columns_are_encrypted_and_damaged_blocks_are_reused() {
+    for is_encrypted in [false, true] {
+        let file = file(1, is_encrypted);
+        for _ in 0..2 {
+            let mut kept = Kept::Memory(compressed(PgType::Text, &[MARKER.into()]));
+            kept.store(&file).unwrap();
+            assert_eq!(file.file.shows_marker(), !is_encrypted);
+
+            let mut value = Datum::Null;
+            kept.load().unwrap().load(PgType::Text, 0, &mut value).unwrap();
+            assert_eq!(value, Datum::from(MARKER));
+
+            file.file.damage(b"damage", 0);
+            assert_eq!(kept.load().unwrap_err().kind(), std::io::ErrorKind::InvalidData);
+        }
+    }
 }

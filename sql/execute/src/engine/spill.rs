@@ -3,21 +3,21 @@
 //! A large sort in little memory makes thousands of files. DataFusion's own implementation holds a descriptor for each,
 //! which would leave none for the storage engine.
 
-#![allow(clippy::disallowed_methods, reason = "temporary query files bypass the simulated disk")]
+#[cfg(test)]
+mod tests;
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder};
-use datafusion::execution::{SpillFile, SpillWriter, TempFileFactory};
+use datafusion::execution::{SpillWriter, TempFileFactory};
 use futures::stream::BoxStream;
-use tempfile::TempPath;
+use parking_lot::RwLock;
 
-use crate::spill::{DiskUsage, SpillSpace};
+use super::to_datafusion;
+use crate::spill::{SpillFile, SpillSpace};
 
 /// Large enough that reopening the file costs little beside the transfer.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -27,44 +27,47 @@ pub(super) fn disk_manager(space: &SpillSpace) -> DiskManagerBuilder {
     DiskManager::builder().with_temp_file_factory(Arc::new(space.clone()))
 }
 
-/// A file that is deleted when dropped.
-struct TempFile {
-    path: TempPath,
-    usage: DiskUsage,
-}
-
+/// DataFusion may read a file while it is still being written.
 #[derive(Clone)]
-struct SharedFile(Arc<TempFile>);
+struct SharedFile(Arc<RwLock<SpillFile>>);
 
 struct Writer(BufWriter<SharedFile>);
 
 impl TempFileFactory for SpillSpace {
-    fn create_temp_file(&self, _description: &str) -> Result<Arc<dyn SpillFile>> {
-        let path = tempfile::Builder::new().prefix("meridian-spill-").tempfile()?.into_temp_path();
-        Ok(Arc::new(SharedFile(Arc::new(TempFile { path, usage: self.usage() }))))
+    fn create_temp_file(&self, _description: &str) -> Result<Arc<dyn datafusion::execution::SpillFile>> {
+        Ok(Arc::new(SharedFile::create(self)?))
     }
 }
 
-impl TempFile {
+impl SharedFile {
+    fn create(space: &SpillSpace) -> Result<Self> {
+        let file = SpillFile::create_named(space).map_err(to_datafusion)?;
+        Ok(SharedFile(Arc::new(RwLock::new(file))))
+    }
+
     /// Reads a chunk and advances the offset. `None` at the end of the file.
-    fn read(&self, offset: &mut u64) -> io::Result<Option<Bytes>> {
-        let mut chunk = vec![0; CHUNK_BYTES];
-        let length = File::open(&self.path)?.read_at(&mut chunk, *offset)?;
-        chunk.truncate(length);
-        *offset += length as u64;
-        Ok((length > 0).then(|| Bytes::from(chunk)))
+    fn read_chunk(&self, offset: &mut usize) -> Result<Option<Bytes>> {
+        let file = self.0.read();
+        let mut chunk = vec![0; CHUNK_BYTES.min(file.len() - *offset)];
+        if chunk.is_empty() {
+            return Ok(None);
+        }
+
+        file.read(*offset, &mut chunk).map_err(to_datafusion)?;
+        *offset += chunk.len();
+        Ok(Some(chunk.into()))
     }
 }
 
-impl SpillFile for SharedFile {
+impl datafusion::execution::SpillFile for SharedFile {
     fn size(&self) -> Option<u64> {
-        Some(self.0.usage.bytes())
+        Some(self.0.read().len() as u64)
     }
 
     fn read_stream(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let file = Arc::clone(&self.0);
+        let file = self.clone();
         let mut offset = 0;
-        let chunks = std::iter::from_fn(move || file.read(&mut offset).map_err(DataFusionError::IoError).transpose());
+        let chunks = std::iter::from_fn(move || file.read_chunk(&mut offset).transpose());
         Ok(Box::pin(futures::stream::iter(chunks)))
     }
 
@@ -75,9 +78,7 @@ impl SpillFile for SharedFile {
 
 impl Write for SharedFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        let TempFile { path, usage } = &*self.0;
-        usage.grow(data.len() as u64)?;
-        OpenOptions::new().append(true).open(path)?.write_all(data)?;
+        self.0.write().append(data).map_err(io::Error::other)?;
         Ok(data.len())
     }
 

@@ -62,7 +62,7 @@ impl Sorter {
         }
 
         if let Some(space) = run.overflow(self.entry_bytes + ENTRY_BYTES * self.entries.len()) {
-            self.disk.get_or_insert_with(|| (RunFile::default(), space.usage()));
+            self.disk.get_or_insert_with(|| (RunFile::new(space.is_encrypted()), space.usage()));
             self.end_run()?;
         }
         Ok(())
@@ -70,8 +70,8 @@ impl Sorter {
 
     pub fn finish(mut self) -> Result<Sorted> {
         self.end_run()?;
-        let Some((file, usage)) = self.disk else { return Ok(Sorted::Memory(self.entries.into_iter())) };
-        Ok(Sorted::Disk { merge: file.into_merge().map_err(|error| file_error(&error))?, _usage: usage })
+        let Some((mut file, usage)) = self.disk else { return Ok(Sorted::Memory(self.entries.into_iter())) };
+        Ok(Sorted::Disk { merge: file.merge().map_err(|error| file_error(&error))?, _usage: usage })
     }
 
     fn sort(&mut self) {

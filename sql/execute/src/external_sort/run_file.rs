@@ -3,51 +3,57 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use txn::BulkBatch;
+
+use crate::temp_file::TempFile;
 
 /// What is read of a run at a time.
 const READ_BYTES: usize = 32 << 10;
 
 /// The file is made for the first run.
-#[derive(Default)]
-pub(crate) struct RunFile(Vec<Run>);
+pub(crate) struct RunFile {
+    pub(super) runs: Vec<Run>,
+    pub(super) is_encrypted: bool,
+}
 
-/// What is left to read of a run.
-struct Run {
-    file: Arc<File>,
+/// The unread part of a run. Writing extends it.
+pub(super) struct Run {
+    pub(super) file: Arc<TempFile>,
     bytes: Range<u64>,
 }
 
 impl RunFile {
+    pub fn new(is_encrypted: bool) -> Self {
+        RunFile { runs: Vec::new(), is_encrypted }
+    }
+
     pub fn runs(&self) -> usize {
-        self.0.len()
+        self.runs.len()
     }
 
     /// Adds a sorted run. On failure it has the runs that it had.
     pub fn append<'a>(&mut self, run: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> io::Result<()> {
-        let (file, start) = match self.0.last() {
-            Some(last) => (last.file.clone(), last.bytes.end),
-            None => (Arc::new(tempfile::tempfile()?), 0),
+        let (file, start) = match self.runs.last() {
+            Some(last) => (last.file.clone(), last.file.align(last.bytes.end)),
+            None => (Arc::new(TempFile::unnamed(&std::env::temp_dir(), self.is_encrypted)?), 0),
         };
-        let mut writer = BufWriter::with_capacity(READ_BYTES, file.clone());
-        writer.seek(SeekFrom::Start(start))?;
+
+        let mut writer = BufWriter::with_capacity(READ_BYTES, Run { file, bytes: start..start });
         for part in run.flat_map(|(key, value)| [key, value]) {
             writer.write_all(&u32::try_from(part.len()).map_err(io::Error::other)?.to_le_bytes())?;
             writer.write_all(part)?;
         }
-        writer.flush()?;
-        self.0.push(Run { file, bytes: start..writer.stream_position()? });
+        self.runs.push(writer.into_inner()?);
         Ok(())
     }
 
-    pub fn into_merge(self) -> io::Result<Merge> {
-        let mut runs: Vec<_> = self.0.into_iter().map(|run| BufReader::with_capacity(READ_BYTES, run)).collect();
+    /// Hands all runs to a merge. The next run begins a new file.
+    pub fn merge(&mut self) -> io::Result<Merge> {
+        let mut runs: Vec<_> = self.runs.drain(..).map(|run| BufReader::with_capacity(READ_BYTES, run)).collect();
         let mut heads = BinaryHeap::new();
         for (place, run) in runs.iter_mut().enumerate() {
             let mut key = Vec::new();
@@ -61,9 +67,21 @@ impl RunFile {
 impl Read for Run {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = (self.bytes.end - self.bytes.start).min(into.len() as u64) as usize;
-        self.file.read_exact_at(&mut into[..count], self.bytes.start)?;
+        self.file.read_at(&mut into[..count], self.bytes.start)?;
         self.bytes.start += count as u64;
         Ok(count)
+    }
+}
+
+impl Write for Run {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_at(bytes, self.bytes.end)?;
+        self.bytes.end += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

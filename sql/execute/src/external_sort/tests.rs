@@ -1,11 +1,12 @@
 use super::*;
+use crate::temp_file::tests::MARKER;
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Sorts entries with these keys, and sees that none is lost. Answers in how many ordered stretches they came out, and how many of
 /// them before the end.
 async fn sort(keys: impl Iterator<Item = u32>, run_bytes: usize) -> (usize, usize) {
-    let mut sort = ExternalSort::new(Tasks::deterministic(tokio::runtime::Handle::current()), run_bytes);
+    let mut sort = ExternalSort::new(Tasks::deterministic(tokio::runtime::Handle::current()), run_bytes, false);
     let drain = async |sort: &mut ExternalSort, out: &mut Entries| {
         while let Some(batch) = sort.next().await.unwrap() {
             out.extend(batch.iter().map(|(key, value)| (key.to_vec(), value.to_vec())));
@@ -51,4 +52,30 @@ async fn what_comes_in_order_is_not_held_back() {
 #[tokio::test]
 async fn the_order_begins_anew_when_the_file_is_full() {
     assert_eq!(sort(shuffled(), 1_500).await.0, 3);
+}
+
+#[tokio::test]
+async fn sort_runs_are_encrypted_in_every_file() {
+    for is_encrypted in [false, true] {
+        let mut sort = ExternalSort::new(Tasks::deterministic(tokio::runtime::Handle::current()), 50_000, is_encrypted);
+        let entry = |key: u32| (key.to_be_bytes().to_vec(), MARKER.as_bytes().to_vec());
+
+        for _file in 0..2 {
+            for (key, value) in shuffled().map(entry) {
+                sort.push(&key, &value);
+                assert!(!sort.is_full() || sort.next().await.unwrap().is_none());
+            }
+            assert_eq!(sort.state.file.runs[0].file.shows_marker(), !is_encrypted);
+
+            sort.end();
+            let mut sorted = Entries::new();
+            while let Some(batch) = sort.next().await.unwrap() {
+                sorted.extend(batch.iter().map(|(key, value)| (key.to_vec(), value.to_vec())));
+            }
+
+            let mut expected = Entries::from_iter(shuffled().map(entry));
+            expected.sort();
+            assert!(sorted == expected);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use sql_error::SqlError;
 
 use super::{Result, SpillFile, SpillSpace};
 
-pub(crate) struct BatchFile(SpillFile);
+pub(crate) struct BatchFile(pub(super) SpillFile);
 
 /// The location of a batch in a [`BatchFile`].
 #[derive(Clone, Copy, Debug)]

@@ -22,7 +22,7 @@ pub(crate) struct HashFile {
     buckets: SpillFile,
     /// The logarithm of the number of buckets.
     bits: u32,
-    entries: PagedBytes,
+    pub(super) entries: PagedBytes,
     hasher: RandomState,
     space: SpillSpace,
 }

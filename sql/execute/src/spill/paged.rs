@@ -20,11 +20,11 @@ pub(crate) struct PagedBytes {
     /// The bytes that are in memory.
     pub tail: Vec<u8>,
     spilled_bytes: usize,
-    disk: Option<Box<Disk>>,
+    pub(super) disk: Option<Box<Disk>>,
 }
 
-struct Disk {
-    file: SpillFile,
+pub(super) struct Disk {
+    pub(super) file: SpillFile,
     /// Parts of the file with their offsets, the most recently used first.
     blocks: Mutex<[(usize, Vec<u8>); CACHED_BLOCKS]>,
 }

@@ -34,10 +34,24 @@ pub(crate) fn take_passing(node: &LogicalNode, defined: impl Fn() -> Columns, co
             let computed = |id| list.iter().find(|(own, _)| *own == id);
             rename(conditions, |id| computed(id)?.1.as_column());
             conditions.iter_mut().for_each(|condition| substitute(condition, list));
-            take(conditions, |condition| !condition.uses(|id| computed(id).is_some()))
+
+            let is_volatile = list.iter().any(|(_, value)| value.is_volatile());
+            let stays = |condition: &Expr| is_volatile && stays_above_volatile(condition);
+            take(conditions, |condition| !condition.uses(|id| computed(id).is_some()) && !stays(condition))
         }
         _ => Vec::new(),
     }
+}
+
+/// Whether a condition has a subquery that is tested for each row. As a join it would follow the volatile columns of its input, so it
+/// does as an expression too, as in PostgreSQL.
+pub(crate) fn stays_above_volatile(condition: &Expr) -> bool {
+    let mut found = false;
+    condition.walk(&mut |part| {
+        found |= matches!(&part.op, Op::Subquery(subquery)
+            if !subquery.outer.is_empty() || matches!(subquery.kind, SubqueryKind::In | SubqueryKind::Any));
+    });
+    found
 }
 
 /// Whether only its result reveals anything about these columns: no side effect or error depends on their values.

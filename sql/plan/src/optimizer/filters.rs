@@ -16,7 +16,9 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 use sql_bind::tree::{Expr, JoinKind, Op, SetKind, SetOperation, Traits};
 use sql_error::checkpoint;
 
-use crate::logical::conditions::{is_indexed, is_leakproof, may_fail, may_substitute, rename, take, take_passing};
+use crate::logical::conditions::{
+    is_indexed, is_leakproof, may_fail, may_substitute, rename, stays_above_volatile, take, take_passing,
+};
 use crate::logical::{Context, LogicalNode, Operator, Scope, Simplifier, bound_scan, filter, has_subquery};
 
 #[derive(Debug)]
@@ -102,6 +104,13 @@ impl PushFilters {
 
     /// Whether the computed columns of a condition may be replaced by their expressions.
     fn may_substitute(&self, condition: &LogicalExpr, projection: &Projection) -> Result<bool> {
+        if has_subquery(condition)?
+            && projection.expr.iter().any(LogicalExpr::is_volatile)
+            && stays_above_volatile(&self.0.lift_expr(condition)?)
+        {
+            return Ok(false);
+        }
+
         for definition in definitions(condition, projection) {
             let value = self.0.lift_expr(definition)?;
             let is_safe_cast = matches!(value.op, Op::Cast(_))

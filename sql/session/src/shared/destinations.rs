@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kv_types::version::Feature;
-use sql_destination::{CallNode, Destinations, Root};
+use sql_destination::{CallNode, Destinations};
 use sql_error::{SqlError, code};
 use sql_execute::peers::{Peers, Service};
 use sql_schema::cluster::ClusterView;
+
+use super::SqlSettings;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -17,7 +19,7 @@ const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) fn start(
     node_id: u64,
-    root: Root,
+    settings: &SqlSettings,
     peers: &Arc<Peers>,
     cluster: Arc<dyn ClusterView>,
     tasks: clock::Tasks,
@@ -25,7 +27,11 @@ pub(super) fn start(
     let caller = peers.clone();
     let call_node: CallNode =
         Arc::new(move |node, message| Box::pin(call(caller.clone(), cluster.clone(), node, message)));
-    let destinations = Arc::new(Destinations::new(node_id, root, tasks, call_node));
+    let mut destinations = Destinations::new(node_id, settings.external_io.clone(), tasks, call_node);
+    if settings.is_encrypted {
+        destinations = destinations.refusing_plaintext(sql_backup::has_plaintext);
+    }
+    let destinations = Arc::new(destinations);
 
     let served = Arc::downgrade(&destinations);
     peers.serve(
