@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clock::Timestamp;
-use kv::engine::{Engine, FjallEngine, FjallOptions, MemoryEngine, Overlay};
+use kv::engine::{Engine, MemoryEngine, Overlay};
 use kv::mvcc::{MvccStats, ReadAt, ScanLimits, WriteMode, get, scan, write};
 use kv::{encoding, keys};
+use kv_fjall::{FjallEngine, FjallOptions};
 
 const VALUE_BYTES: usize = 100;
 const VERSIONS: u64 = 2;
@@ -88,7 +89,7 @@ fn bench(name: &str, engine: &dyn Engine, rows: u64) {
     });
     let begin = Instant::now();
     engine.sync().expect("the store syncs");
-    println!("  sync {:>40.2} ms   {} bytes on disk", begin.elapsed().as_secs_f64() * 1e3, engine.disk_bytes());
+    println!("  sync {:>40.2} ms   {} bytes on disk", begin.elapsed().as_secs_f64() * 1e3, engine.stats().disk_bytes);
 }
 
 /// How long single batches take while the store is synced over and over beside them: fjall writes under the lock it syncs under.

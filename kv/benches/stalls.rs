@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clock::Tasks;
-use kv::engine::{Engine, EngineError, EngineWriter, FjallEngine, FjallOptions, MemoryEngine, Reader, WriteBatch};
+use kv::engine::{Engine, EngineError, EngineWriter, MemoryEngine, Reader, WriteBatch};
+use kv_fjall::{FjallEngine, FjallOptions};
 use parking_lot::Mutex;
 
 /// Threads of the runtime that all ranges share, as on a machine of two processors.
@@ -45,10 +46,6 @@ impl Engine for SlowSync {
         let _journal = self.journal.lock();
         std::thread::sleep(self.sync);
         self.engine.sync()
-    }
-
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
     }
 }
 

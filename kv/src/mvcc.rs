@@ -51,6 +51,7 @@ use clock::Timestamp;
 use crate::api::TxnMeta;
 
 pub use cache::CachedEngine;
+pub(crate) use cache::live_index;
 pub use clear::clear_span;
 pub(crate) use export::export;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};

@@ -85,6 +85,10 @@ use crate::mvcc::CachedEngine;
 use crate::router::{LocalRanges, Router};
 use crate::stall::{Gated, StallMonitor};
 use crate::store::{DiskGuard, Hints, Store, StoreError, StoreIdentity, StoreParts};
+use crate::version::ClusterVersion;
+
+/// Creates the files of a new store, in a form that every binary of this cluster version can open.
+pub type CreateStore = Box<dyn Fn(ClusterVersion) -> Result<(), EngineError> + Send + Sync>;
 
 /// What a node is made of, and how it begins.
 pub struct NodeConfig {
@@ -94,6 +98,8 @@ pub struct NodeConfig {
     pub data_dir: Arc<dyn Dir>,
     /// Where data is kept.
     pub engine: Arc<dyn Engine>,
+    /// Called before the first write to a store that belongs to no cluster yet.
+    pub create_store: Option<CreateStore>,
     /// Watches the directories and the engine for calls that hang.
     pub stalls: Arc<StallMonitor>,
     /// The way to the other nodes.

@@ -30,6 +30,7 @@ mod clear;
 mod closed_timestamp;
 mod events;
 mod follower_read;
+mod freed;
 mod future;
 mod gc;
 mod group_commit;

@@ -9,9 +9,9 @@ use raft_groups::disk::OsDir;
 use raft_groups::{GroupConfig, GrpcConfig, GrpcTransport, NodeId, WalOptions};
 
 use kv::api::{BatchHeader, BatchRequest, Get, KvError, Put, RequestKind, ResponseKind};
-use kv::engine::{FjallEngine, FjallOptions};
 use kv::keys;
 use kv::{Begin, Node, NodeConfig, Settings};
+use kv_fjall::{FjallEngine, FjallOptions};
 
 const CLOCK_ERROR: Duration = Duration::from_millis(1);
 
@@ -47,6 +47,7 @@ impl Machine {
             data_dir: dir("ballast"),
             stalls: Arc::default(),
             engine: Arc::new(engine.expect("nobody uses the directory")),
+            create_store: None,
             transport: Arc::new(transport.clone()),
             hlc,
             tasks: tasks.clone(),

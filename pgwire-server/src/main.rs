@@ -5,6 +5,7 @@ use std::alloc::System as Allocator;
 use std::process::ExitCode;
 
 use pgwire_server::allocator::Counting;
+use pgwire_server::node::OpenRocksDb;
 #[cfg(feature = "jemalloc")]
 use tikv_jemallocator::Jemalloc as Allocator;
 
@@ -23,6 +24,11 @@ pub static malloc_conf: &[u8] = if cfg!(target_os = "linux") {
     b"background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0\0"
 };
 
+#[cfg(feature = "rocksdb")]
+const ROCKSDB: Option<OpenRocksDb> = Some(kv_rocksdb::open);
+#[cfg(not(feature = "rocksdb"))]
+const ROCKSDB: Option<OpenRocksDb> = None;
+
 fn main() -> ExitCode {
-    meridian_cli::main()
+    meridian_cli::main(ROCKSDB)
 }

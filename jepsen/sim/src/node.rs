@@ -68,6 +68,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
         data_dir: dir,
         stalls: Arc::default(),
         engine: parts.engine.clone(),
+        create_store: None,
         transport,
         hlc,
         tasks: parts.tasks.clone(),

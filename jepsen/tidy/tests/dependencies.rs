@@ -35,7 +35,7 @@ const LICENCES: [&str; 18] = [
 
 /// Crates that are built in more than one version, with who holds on to the old one. Each costs build time and code; none is added
 /// unless both sides are beyond our reach.
-const DUPLICATES: [(&str, &str); 24] = [
+const DUPLICATES: [(&str, &str); 25] = [
     ("base64", "tonic and postgres-protocol are behind arrow and pgwire"),
     ("bitflags", "ClockBound's client holds on to an old nix"),
     ("block-buffer", "by way of digest"),
@@ -48,6 +48,7 @@ const DUPLICATES: [(&str, &str); 24] = [
     ("getrandom", "ring, ahash and rand each stay at one of their own"),
     ("hashbrown", "dashmap, petgraph and quick_cache each stay at one of their own"),
     ("itertools", "prost and object_store are behind DataFusion"),
+    ("lz4_flex", "fjall and lsm-tree are behind parquet"),
     ("md-5", "sqllogictest is behind postgres-protocol"),
     ("nix", "ClockBound's client is behind rustyline"),
     ("num-bigint", "bigdecimal is behind arrow"),

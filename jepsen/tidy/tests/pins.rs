@@ -5,7 +5,7 @@ use crate::dependencies::metadata;
 use crate::source::sources;
 
 /// The crates that write the store's files, or whose tables decide index keys.
-const PINNED: [(&str, &str); 15] = [
+const PINNED: [(&str, &str); 17] = [
     ("fjall", "3.1.13"),
     ("icu_casemap", "2.4.0"),
     ("icu_casemap_data", "2.4.0"),
@@ -15,9 +15,11 @@ const PINNED: [(&str, &str); 15] = [
     ("icu_normalizer_data", "2.4.0"),
     ("icu_properties", "2.4.0"),
     ("icu_properties_data", "2.4.0"),
+    ("librocksdb-sys", "0.19.0"),
     ("lsm-tree", "3.1.10"),
     ("pagefind_stem", "0.2.0"),
     ("regex-syntax", "0.8.11"),
+    ("rocksdb", "0.25.0"),
     ("rphonetic", "4.0.0"),
     ("stop-words", "0.10.1"),
     ("unicode-normalization", "0.1.26"),

@@ -16,10 +16,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kv_engine::longer_keys;
 use parking_lot::{Mutex, RwLock};
 
 use super::merged::merged;
-use super::{Cursor, Engine, EngineError, Reader, Run, WriteBatch, WriteOp};
+use super::{Cursor, Engine, EngineError, EngineStats, Head, Reader, Run, WriteBatch, WriteOp};
 
 /// What a write takes in the buffer beside its key and value.
 const WRITE_BYTES: usize = 100;
@@ -174,8 +175,12 @@ impl<E: Engine> Engine for BufferedEngine<E> {
         self.engine.probe()
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
+    fn note_garbage(&self, start: &[u8], end: &[u8], bytes: u64) {
+        self.engine.note_garbage(start, end, bytes);
+    }
+
+    fn stats(&self) -> EngineStats {
+        self.engine.stats()
     }
 }
 
@@ -209,6 +214,14 @@ impl Reader for BufferedReader {
         }
         drop(writes);
         self.buffer.below.get(key)
+    }
+
+    fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
+        let (_, end) = longer_keys(prefix);
+        match self.outermost((Bound::Included(prefix), Bound::Excluded(&end)), false) {
+            None => self.buffer.below.head(prefix),
+            Some(_) => Head::read(self, prefix),
+        }
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use clock::Random;
 use parking_lot::RwLock;
 
-use super::{Cursor, Engine, EngineError, Reader, WriteBatch};
+use super::{Cursor, Engine, EngineError, EngineStats, Reader, WriteBatch};
 
 /// See the module.
 #[derive(Clone, Default)]
@@ -248,8 +248,8 @@ impl Engine for MemoryEngine {
         self.shared.read().check_sound()
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.shared.read().bytes
+    fn stats(&self) -> EngineStats {
+        EngineStats { disk_bytes: self.shared.read().bytes, ..EngineStats::default() }
     }
 }
 

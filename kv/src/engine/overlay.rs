@@ -8,13 +8,14 @@
 //! While nothing is pending, reads go straight to the reader. Many keys that lie close together can be prefetched by one cursor: to
 //! seek in a log-structured merge tree costs more than all else about a row that is loaded.
 
+use std::any::Any;
 use std::collections::HashMap;
 
 use bytes::{Bytes, BytesMut};
+use kv_engine::longer_keys;
 
 use super::pending::PendingWrites;
-use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp, longer_keys};
-use crate::live_index::LiveView;
+use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
 
 const PREFETCHED_BYTES_MAX: usize = 8 << 20;
 
@@ -238,8 +239,8 @@ impl Reader for Overlay<'_> {
         self.writes.over(self.reader.cursor(start, end, reverse), start, end, reverse)
     }
 
-    fn live_index(&self) -> Option<LiveView<'_>> {
-        self.reader.live_index()
+    fn attachment(&self) -> Option<&dyn Any> {
+        self.reader.attachment()
     }
 
     fn pending_keys(&self, start: &[u8], end: &[u8]) -> Vec<Bytes> {

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::{Evaluation, Refusal};
 use crate::api::*;
-use crate::engine::Reader;
 use crate::{keys, mvcc};
 
 /// From how many requests on it is tried: of writes, which often go to where nothing is yet, and their resolution; and of others, whose keys are more often
@@ -86,7 +85,9 @@ impl Evaluation<'_> {
         let prefixes = prefixes_of(wanted);
         let (low, high) = (&prefixes[0], &prefixes[prefixes.len() - 1]);
         // One step of a cursor through history can cost more than all lookups of a small batch.
-        if wanted.len() < NEIGHBOURS_MIN && self.overlay.live_index().is_some_and(|index| index.overlaps(low, high)) {
+        if wanted.len() < NEIGHBOURS_MIN
+            && mvcc::live_index(&self.overlay).is_some_and(|index| index.overlaps(low, high))
+        {
             return Ok(());
         }
 

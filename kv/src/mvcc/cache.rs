@@ -20,6 +20,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::any::Any;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +31,7 @@ use parking_lot::Mutex;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 
 use super::key;
-use crate::engine::{Cursor, Engine, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
+use crate::engine::{Cursor, Engine, EngineError, EngineStats, Head, Reader, Run, WriteBatch, WriteOp};
 use crate::keys;
 use crate::live_index::{LiveIndex, LiveView, PendingWrite, Tuning};
 use crate::mutation::{self, Mutant};
@@ -300,8 +301,12 @@ impl Engine for CachedEngine {
         self.engine.probe()
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
+    fn note_garbage(&self, start: &[u8], end: &[u8], bytes: u64) {
+        self.engine.note_garbage(start, end, bytes);
+    }
+
+    fn stats(&self) -> EngineStats {
+        self.engine.stats()
     }
 }
 
@@ -312,6 +317,12 @@ struct CachedReader {
     after: u64,
     /// The position of its snapshot in the live-key index.
     live_position: u64,
+}
+
+/// The store's live-key index as this reader may use it, if it has one.
+pub(crate) fn live_index(reader: &dyn Reader) -> Option<LiveView<'_>> {
+    let cached: &CachedReader = reader.attachment()?.downcast_ref()?;
+    Some(cached.cache.live.view(cached.live_position))
 }
 
 impl Reader for CachedReader {
@@ -326,8 +337,8 @@ impl Reader for CachedReader {
         self.reader.cursor(start, end, reverse)
     }
 
-    fn live_index(&self) -> Option<LiveView<'_>> {
-        Some(self.cache.live.view(self.live_position))
+    fn attachment(&self) -> Option<&dyn Any> {
+        Some(self)
     }
 
     /// REQUIRES: the prefix is that of a versioned key's versions, or no versioned key begins with it.

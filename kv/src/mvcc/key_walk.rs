@@ -15,6 +15,7 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use self::window::Window;
+use super::cache::live_index;
 use super::key;
 use super::value::VersionRef;
 use crate::engine::{EngineError, Head, Reader};
@@ -49,7 +50,7 @@ pub(super) fn walk_keys(
     visit: &mut Visitor<'_>,
 ) -> Result<Tombstones, EngineError> {
     let (mut from, mut to) = key::span(start, end);
-    let index = reader.live_index().filter(|_| keys::MIN <= start && start < end && end <= keys::MAX);
+    let index = live_index(reader).filter(|_| keys::MIN <= start && start < end && end <= keys::MAX);
     let mut walk = KeyWalk { reader, reverse, visit, is_stopped: false, skipped: Tombstones::default() };
     let mut follows_index = false;
     loop {

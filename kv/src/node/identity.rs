@@ -100,8 +100,14 @@ fn bootstrap(config: &NodeConfig) -> Result<StoreIdentity, NodeError> {
     let cluster_id = config.random.fork("cluster").next_u128().max(1);
     let identity = StoreIdentity::new(cluster_id, FOUNDER, max_clock_error_ns)
         .with_versions(VersionRecord::at(config.settings.newest_version));
+    create_store(config, &identity)?;
     founding::found(&*config.engine, &identity, &config.settings)?;
     Ok(identity)
+}
+
+fn create_store(config: &NodeConfig, identity: &StoreIdentity) -> Result<(), NodeError> {
+    let version = ClusterVersion(identity.format_version);
+    Ok(config.create_store.as_ref().map_or(Ok(()), |create| create(version))?)
 }
 
 /// Asks the addresses in turn until one of them lets this node in.
@@ -148,6 +154,7 @@ fn read_joined(answer: Bytes) -> Result<Joined, String> {
 fn adopt(config: &NodeConfig, joined: Joined) -> Result<StoreIdentity, NodeError> {
     let identity = StoreIdentity::new(joined.cluster_id(), joined.node_id, joined.max_clock_error_ns)
         .with_versions(joined.versions.unwrap_or_default());
+    create_store(config, &identity)?;
     let Known { first_range, nodes, settings } = joined.known;
     let hints = Hints { first_range, nodes, settings };
     let mut batch = WriteBatch::new();

@@ -26,6 +26,7 @@ use raft_groups::{
     StateMachine, StateMachineError, initial_state,
 };
 
+use super::freed::FreedSpan;
 use super::propose::ProposalOutcome;
 use super::state::RangeState;
 use super::{RangeView, Replica, merge};
@@ -59,6 +60,7 @@ enum After {
     Check(Check),
     Condemn(String),
     Close(Timestamp),
+    Freed(FreedSpan),
 }
 
 /// Entries on their way into one engine batch.
@@ -270,6 +272,7 @@ impl Replica {
         if mutation::is(Mutant::ApplyReadsGate) && self.events.cluster_version() < ClusterVersion::NEWEST {
             command.stats_delta = None;
         }
+        staged.after.extend(FreedSpan::of(command, &staged.state.stats).map(After::Freed));
         if has_runs(command) {
             let loaded = command.ingested.take();
             loaded.iter().for_each(|loaded| self.history.note_run(&**loaded, staged.state.applied_index()));
@@ -424,6 +427,7 @@ impl Replica {
             }
             After::Check(check) => self.check_applied(&check),
             After::Close(timestamp) => self.advance_closed(timestamp),
+            After::Freed(freed) => self.engine.note_garbage(&freed.start, &freed.end, freed.bytes),
             After::Condemn(words) => self.events.condemned(self.range_id, &words),
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::calls::Operation;
 use super::monitor::StallMonitor;
-use crate::engine::{Cursor, Engine, EngineError, Head, Reader, Run, WriteBatch};
+use crate::engine::{Cursor, Engine, EngineError, EngineStats, Head, Reader, Run, WriteBatch};
 
 pub(crate) struct MonitoredEngine {
     pub inner: Arc<dyn Engine>,
@@ -71,8 +71,12 @@ impl Engine for MonitoredEngine {
         self.monitor.calls.track(Operation::EngineMaintenance, || self.inner.probe())
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.inner.disk_bytes()
+    fn note_garbage(&self, start: &[u8], end: &[u8], bytes: u64) {
+        self.inner.note_garbage(start, end, bytes);
+    }
+
+    fn stats(&self) -> EngineStats {
+        self.inner.stats()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Evidence from the operating system that a thread in a long call is still working. Only Linux provides any.
 
-/// The prefix of the names of the engine's flush and compaction threads.
-const ENGINE_THREAD_PREFIX: &str = "fjall";
+/// The prefixes of the names of the engines' flush and compaction threads.
+const ENGINE_THREAD_PREFIXES: [&str; 2] = ["fjall", "rocksdb"];
 
 /// The kernel's ID of a thread.
 pub(super) type ThreadId = u32;
@@ -57,7 +57,10 @@ fn has_state(thread: ThreadId, state: char) -> bool {
 fn engine_threads() -> impl Iterator<Item = ThreadId> {
     let entries = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     let threads = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<ThreadId>().ok());
-    threads.filter(|thread| read(*thread, "comm").starts_with(ENGINE_THREAD_PREFIX))
+    threads.filter(|thread| {
+        let name = read(*thread, "comm");
+        ENGINE_THREAD_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    })
 }
 
 impl ThreadActivity for ProcessThreads {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::engine::{Engine, EngineError, Reader, Run, WriteBatch};
+use crate::engine::{Engine, EngineError, EngineStats, Reader, Run, WriteBatch};
 
 /// Why the store cannot go on, once it cannot. Clones are the same.
 #[derive(Clone, Debug)]
@@ -121,7 +121,11 @@ impl Engine for WatchedEngine {
         self.watch("the storage engine has failed", self.engine.probe())
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
+    fn note_garbage(&self, start: &[u8], end: &[u8], bytes: u64) {
+        self.engine.note_garbage(start, end, bytes);
+    }
+
+    fn stats(&self) -> EngineStats {
+        self.engine.stats()
     }
 }

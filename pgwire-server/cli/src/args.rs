@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use topology::{TopologyFlags, parse_duration};
 
+use crate::store::{EngineName, KeyFlags, StoreCommand};
 use pgwire_server::logging::LogFormat;
 
 /// A distributed SQL database that speaks PostgreSQL's protocol.
@@ -18,7 +19,7 @@ pub(super) struct Arguments {
     #[command(subcommand)]
     pub command: Command,
     /// Log filter: a level (error, warn, info, debug, trace) or directives such as `info,kv=debug`. [default: warn for
-    /// demo and debug, off in the demo's shell, otherwise info]
+    /// demo, store and debug, off in the demo's shell, otherwise info]
     #[arg(long, value_name = "FILTER", global = true, env = "MERIDIAN_LOG")]
     pub log: Option<String>,
     /// Format of the log, which goes to standard error.
@@ -31,7 +32,7 @@ impl Arguments {
     pub fn log_directives(&self) -> String {
         let default = match &self.command {
             Command::Demo(demo) if demo.opens_shell() => "off",
-            Command::Demo(_) | Command::Debug(_) => "warn",
+            Command::Demo(_) | Command::Debug(_) | Command::Store(_) => "warn",
             _ => "info",
         };
         pgwire_server::logging::with_quiet_libraries(self.log.as_deref().unwrap_or(default))
@@ -75,6 +76,9 @@ pub(super) enum Command {
     /// Create TLS certificates for nodes and clients.
     #[command(subcommand)]
     Cert(CertCommand),
+    /// Convert a stopped node's store, or create a key for encryption at rest.
+    #[command(subcommand)]
+    Store(StoreCommand),
     /// Diagnostic and repair tools.
     #[command(subcommand)]
     Debug(DebugCommand),
@@ -149,9 +153,8 @@ pub(super) enum ReferencePage {
 pub(super) enum RecoverCommand {
     /// Write the list of a stopped node's replicas to a file.
     CollectInfo {
-        /// The node's data directory.
-        #[arg(long, value_name = "DIR")]
-        data: PathBuf,
+        #[command(flatten)]
+        store: StoppedStore,
         /// The file to write.
         #[arg(long, value_name = "FILE", short)]
         output: PathBuf,
@@ -167,9 +170,8 @@ pub(super) enum RecoverCommand {
     },
     /// Apply a recovery plan to a stopped node. This cannot be undone.
     ApplyPlan {
-        /// The node's data directory.
-        #[arg(long, value_name = "DIR")]
-        data: PathBuf,
+        #[command(flatten)]
+        store: StoppedStore,
         /// Output file of make-plan.
         plan: PathBuf,
         /// Do not ask for confirmation.
@@ -178,13 +180,22 @@ pub(super) enum RecoverCommand {
     },
     /// Let a stopped node that was refused as stale, or for a lost log, start with the data that it has.
     AcceptDataLoss {
-        /// The node's data directory.
-        #[arg(long, value_name = "DIR")]
-        data: PathBuf,
+        #[command(flatten)]
+        store: StoppedStore,
         /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
+}
+
+/// The store of a node that does not run.
+#[derive(Debug, Args)]
+pub(super) struct StoppedStore {
+    /// The node's data directory.
+    #[arg(long, value_name = "DIR")]
+    pub data: PathBuf,
+    #[command(flatten)]
+    pub keys: KeyFlags,
 }
 
 /// `meridian node …`
@@ -290,6 +301,12 @@ pub(super) struct Start {
     /// Data directory, created if missing.
     #[arg(long, value_name = "DIR", default_value = "meridian-data", env = "MERIDIAN_DATA")]
     pub data: PathBuf,
+    /// Engine of a new store. An existing store keeps its engine, and is refused if this names the other. [default:
+    /// rocksdb if this build has it and the cluster is at version 6, otherwise fjall]
+    #[arg(long, value_name = "ENGINE", value_enum, env = "MERIDIAN_STORAGE_ENGINE")]
+    pub storage_engine: Option<EngineName>,
+    #[command(flatten)]
+    pub keys: KeyFlags,
     /// Directory for `nodelocal://` backups on this node, or `disabled`. [default: `extern` in the data directory]
     #[arg(long, value_name = "DIR", env = "MERIDIAN_EXTERNAL_IO_DIR")]
     pub external_io_dir: Option<PathBuf>,
@@ -366,7 +383,7 @@ pub(super) struct Start {
     /// fail with SQLSTATE 53200, as other statements do. [default: 1/16 of --memory-mib]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub max_sql_memory_mib: Option<u32>,
-    /// Size of the storage engine's block cache in MiB. [default: 1/64 of --memory-mib]
+    /// Size of the storage engine's block cache in MiB. [default: 1/4 of --memory-mib for RocksDB, 1/64 for fjall]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub cache_mib: Option<u32>,
     /// Size in MiB of the in-memory column cache, which speeds up repeated large scans. [default: 1/16 of --memory-mib]

@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::{join_all, select_all};
 use pgwire_server::file_limit::raise_file_limit;
-use pgwire_server::node::{FileBudget, Runtimes, machine_bytes};
+use pgwire_server::node::{FileBudget, OpenRocksDb, Runtimes, machine_bytes};
 use topology::{Latency, Topology};
 
 use super::args::Demo;
@@ -32,14 +32,14 @@ impl Demo {
     }
 }
 
-pub(super) fn run(demo: &Demo) -> Result<()> {
+pub(super) fn run(demo: &Demo, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     let topology = &topology_of(demo)?;
     let runtimes = Runtimes::start()?;
     let terminal_closed = signals::terminal_closed(&runtimes)?;
     super::permissions::create_private_files();
     let (path, temporary) = directory(demo)?;
     let files = FileBudget::of(raise_file_limit(), machine_bytes(), topology.nodes);
-    let cluster = Cluster { demo, topology, path: &path, files, runtimes: &runtimes };
+    let cluster = Cluster { demo, topology, path: &path, files, rocksdb, runtimes: &runtimes };
     let result = runtimes.clients.block_on(async {
         let members = &cluster.start().await?;
         let supervise =

@@ -9,6 +9,7 @@
 //!   meridian import, export        loads and writes CSV and Parquet files
 //!   meridian node …                status, drain, decommission, recommission
 //!   meridian cert …                makes certificates for nodes and clients
+//!   meridian store …               converts a store, makes encryption keys
 //!   meridian debug zip FILE        collects diagnostics from all nodes
 //!   meridian debug recover …       goes on after most replicas of a range were lost for good
 //! ```
@@ -26,29 +27,31 @@ mod reference;
 mod remote;
 mod signals;
 mod start;
+mod store;
 mod time_zones;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 
 use args::{Arguments, CertCommand, Command, DebugCommand};
 
 use pgwire_server::access::certificates::{create_authority, create_client, create_node};
+use pgwire_server::node::OpenRocksDb;
 
-/// Runs the command that the process's arguments name.
-pub fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+/// Runs the command that the process's arguments name, with RocksDB if the binary has it.
+pub fn main(rocksdb: Option<OpenRocksDb>) -> ExitCode {
+    let arguments = parse_arguments(rocksdb.is_some());
     pgwire_server::logging::start(arguments.log_format, &arguments.log_directives());
     pgwire_server::mutants::check_selected();
     // A malformed selection stops the process here, rather than failing its statements.
     shortcuts::Selection::current();
     sql::install_meter(pgwire_server::allocator::held_bytes);
     let result = match arguments.command {
-        Command::Demo(demo) => demo::run(&demo),
+        Command::Demo(demo) => demo::run(&demo, rocksdb),
         Command::Sql(sql) => meridian_shell::run(&sql, None),
-        Command::StartSingleNode(start) => start::run_single(start),
-        Command::Start(start) => start::run(start),
+        Command::StartSingleNode(start) => start::run_single(start, rocksdb),
+        Command::Start(start) => start::run(start, rocksdb),
         Command::Init(init) => init::run(&init),
         Command::Import(import) => block_on(import.run()),
         Command::Export(export) => block_on(export.run()),
@@ -60,8 +63,9 @@ pub fn main() -> ExitCode {
         Command::Cert(CertCommand::Client { user, authority }) => {
             create_client(&authority.certs_dir, &authority.ca_key, &user)
         }
+        Command::Store(command) => store::run(command, rocksdb),
         Command::Debug(DebugCommand::Zip(zip)) => debug_zip::run(&zip),
-        Command::Debug(DebugCommand::Recover(command)) => recover::run(command),
+        Command::Debug(DebugCommand::Recover(command)) => recover::run(command, rocksdb),
         Command::Debug(DebugCommand::Reference { page }) => reference::run(page),
     };
     pgwire_server::logging::flush();
@@ -72,6 +76,14 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Only the binary knows its engines, so they are added to the version here.
+fn parse_arguments(has_rocksdb: bool) -> Arguments {
+    let engines = if has_rocksdb { "rocksdb, fjall" } else { "fjall" };
+    let version: &str = format!("{}\nstorage engines: {engines}", pgwire_server::version::long()).leak();
+    let matches = Arguments::command().version(version).get_matches();
+    Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 /// Runs a SQL client on this thread. Its connection gets another, so that the client may block on files.

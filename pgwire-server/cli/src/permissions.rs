@@ -5,7 +5,7 @@
 
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 /// The mode bits that are denied by default.
@@ -42,6 +42,24 @@ pub(super) fn protect_store(data: &Path) {
             report(&path, restrict_tree(&path, denied));
         }
     }
+}
+
+/// Prepares to write a store's files in place of its node, which could not open those of another user.
+pub(super) fn act_as_owner(data: &Path) -> anyhow::Result<()> {
+    let Ok(log) = fs::metadata(data.join("log")) else {
+        create_private_files();
+        return Ok(());
+    };
+
+    // SAFETY: geteuid(2) takes no arguments and cannot fail.
+    let user = unsafe { libc::geteuid() };
+    anyhow::ensure!(
+        log.uid() == user,
+        "its files belong to the user with ID {}: run this command as that user",
+        log.uid()
+    );
+    protect_store(data);
+    Ok(())
 }
 
 fn set_umask(denied: u32) {

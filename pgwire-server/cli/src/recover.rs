@@ -15,14 +15,14 @@ use prost::Message;
 use raft_groups::{Wal, WalOptions};
 use sql::catalog::{Catalog, id_counter_key, readable_end, readable_key};
 
-use super::args::RecoverCommand;
-use pgwire_server::node::{FileBudget, MemoryBudget, SecurityMode, Storage, machine_bytes};
+use super::args::{RecoverCommand, StoppedStore};
+use pgwire_server::node::{FileBudget, MemoryBudget, OpenRocksDb, SecurityMode, Storage, machine_bytes};
 
-pub(super) fn run(command: RecoverCommand) -> Result<()> {
+pub(super) fn run(command: RecoverCommand, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     // Surveys and plans contain keys.
     super::permissions::create_private_files();
     match command {
-        RecoverCommand::CollectInfo { data, output } => on_store(&data, async |storage, wal| {
+        RecoverCommand::CollectInfo { store, output } => on_store(&store, rocksdb, async |storage, wal| {
             let survey = recovery::survey(&*storage.engine, wal)?;
             println!("n{} has {} replicas", survey.identity.node_id, survey.replicas.len());
             write(&output, "survey", &survey)
@@ -37,7 +37,7 @@ pub(super) fn run(command: RecoverCommand) -> Result<()> {
             );
             write(&output, "plan", &plan)
         }
-        RecoverCommand::ApplyPlan { data, plan, yes } => on_store(&data, async |storage, wal| {
+        RecoverCommand::ApplyPlan { store, plan, yes } => on_store(&store, rocksdb, async |storage, wal| {
             let plan: Plan = read(&plan, "plan")?;
             describe(&plan);
             ensure!(yes || is_confirmed()?, "nothing was changed");
@@ -50,7 +50,7 @@ pub(super) fn run(command: RecoverCommand) -> Result<()> {
             );
             Ok(())
         }),
-        RecoverCommand::AcceptDataLoss { data, yes } => on_store(&data, async |storage, wal| {
+        RecoverCommand::AcceptDataLoss { store, yes } => on_store(&store, rocksdb, async |storage, wal| {
             println!(
                 "Acknowledged writes that this store lacks are lost. If log/ does not match engine/, it is erased."
             );
@@ -67,12 +67,18 @@ pub(super) fn run(command: RecoverCommand) -> Result<()> {
 }
 
 /// Opens the data directory of a node that does not run.
-fn on_store(data: &Path, work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>) -> Result<()> {
+fn on_store(
+    store: &StoppedStore,
+    rocksdb: Option<OpenRocksDb>,
+    work: impl AsyncFnOnce(&Storage, &Wal) -> Result<()>,
+) -> Result<()> {
+    let data = &store.data;
     ensure!(Storage::exists(data), "{} is no data directory", data.display());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let storage = Storage::open(
             data,
+            &store.keys.options(None, rocksdb)?,
             Arc::new(SystemTime::with_error(Duration::ZERO)),
             Duration::ZERO,
             MemoryBudget::of(machine_bytes()),

@@ -4,7 +4,7 @@ use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clock::{Adjtimex, KernelClock, TimeSource};
 use kv::node::error_bound;
 use tokio::sync::Notify;
@@ -14,33 +14,33 @@ use super::signals::{self, stop_signal};
 use pgwire_server::access::Access;
 use pgwire_server::file_limit::raise_file_limit;
 use pgwire_server::node::{
-    Beginning, Decommissioned, FileBudget, MemoryBudget, NodeOptions, NodeTime, Runtimes, SecurityMode, StartingNode,
-    UNKEPT_CLOCK_ERROR, machine_bytes,
+    Beginning, Decommissioned, FileBudget, MemoryBudget, NodeOptions, NodeTime, OpenRocksDb, Runtimes, SecurityMode,
+    StartingNode, UNKEPT_CLOCK_ERROR, machine_bytes,
 };
 
-pub(super) fn run_single(start: Start) -> Result<()> {
+pub(super) fn run_single(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     if !start.join.is_empty() {
         bail!("start-single-node does not accept --join: leave --join out, or use `meridian start`");
     }
-    run_node(start, Beginning::Bootstrap)
+    run_node(start, Beginning::Bootstrap, rocksdb)
 }
 
-pub(super) fn run(start: Start) -> Result<()> {
+pub(super) fn run(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     if start.join.is_empty() {
         bail!("--join is missing: name the RPC addresses of some nodes, or use `meridian start-single-node`");
     }
     let join = start.join.clone();
-    run_node(start, Beginning::Join(join))
+    run_node(start, Beginning::Join(join), rocksdb)
 }
 
-fn run_node(start: Start, beginning: Beginning) -> Result<()> {
+fn run_node(start: Start, beginning: Beginning, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     let runtimes = Runtimes::start()?;
     // Before any file is read, so that no reload is missed.
     let reload_requests = signals::reload_requests(&runtimes)?;
     if let Some(directory) = &start.time_zone_dir {
         super::time_zones::install(directory).with_context(|| format!("--time-zone-dir {}", directory.display()))?;
     }
-    let options = options(start, beginning, reload_requests)?;
+    let options = options(start, beginning, reload_requests, rocksdb)?;
     super::permissions::protect_store(&options.data);
 
     let time = Arc::clone(&options.time);
@@ -149,7 +149,17 @@ fn announce_clock_error(time: &NodeTime, is_shared: bool) {
     }
 }
 
-fn options(start: Start, beginning: Beginning, reload_requests: Arc<Notify>) -> Result<NodeOptions> {
+fn options(
+    start: Start,
+    beginning: Beginning,
+    reload_requests: Arc<Notify>,
+    rocksdb: Option<OpenRocksDb>,
+) -> Result<NodeOptions> {
+    let store = start.keys.options(start.storage_engine, rocksdb)?;
+    ensure!(
+        store.key.is_some() || store.previous_key.is_none(),
+        "a previous encryption key needs a new one to replace it: to decrypt a store, use `meridian store convert`"
+    );
     let security = security_mode(&start)?;
     let access = Arc::new(credentials(&start)?);
     let memory_bytes = start.memory_mib.map_or_else(machine_bytes, |mib| (mib as usize) << 20);
@@ -167,6 +177,7 @@ fn options(start: Start, beginning: Beginning, reload_requests: Arc<Notify>) -> 
     let maintained = start.maintained_clock.then(|| Arc::new(Adjtimex) as _);
     Ok(NodeOptions {
         data: start.data,
+        store,
         external_io_dir: start.external_io_dir,
         sql_addr: start.sql_addr,
         rpc_addr: start.rpc_addr,
@@ -193,7 +204,7 @@ fn memory(start: &Start) -> MemoryBudget {
     let usual = MemoryBudget::of(start.memory_mib.map_or_else(machine_bytes, bytes));
     MemoryBudget {
         sql: start.max_sql_memory_mib.map_or(usual.sql, bytes),
-        block_cache: start.cache_mib.map_or(usual.block_cache, bytes),
+        block_cache: start.cache_mib.map(bytes),
         column_cache: start.column_cache_mib.map_or(usual.column_cache, bytes),
         column_file: start.column_file_mib.map(|mib| u64::from(mib) << 20),
         ..usual

@@ -3,6 +3,7 @@
 mod admission;
 mod backups;
 mod clients;
+mod engine;
 mod jobs;
 mod links;
 mod resources;
@@ -24,6 +25,7 @@ use prometheus_client::registry::Registry;
 use admission::AdmissionMetrics;
 use backups::BackupMetrics;
 pub use clients::ClientMetrics;
+use engine::EngineMetrics;
 use jobs::JobMetrics;
 use links::LinkMetrics;
 pub use resources::ResourceMetrics;
@@ -35,6 +37,7 @@ pub struct Metrics {
     pub clients: ClientMetrics,
     /// Memory, disk and certificates.
     pub resources: ResourceMetrics,
+    pub(crate) engine: EngineMetrics,
     registry: Mutex<Registry>,
     connections: Gauge,
     connections_total: Counter,
@@ -151,6 +154,7 @@ impl Metrics {
             unavailable: Gauge::default(),
             nodes: Gauge::default(),
             resources: ResourceMetrics::default(),
+            engine: EngineMetrics::default(),
             hibernating: Gauge::default(),
             disk_free_bytes: Gauge::default(),
             disk_stalled: Gauge::default(),
@@ -210,6 +214,7 @@ impl Metrics {
         );
         registry.register("nodes", "Nodes in the cluster, excluding decommissioned ones", self.nodes.clone());
         self.resources.register(&mut registry);
+        self.engine.register(&mut registry);
         registry.register("replicas_hibernating", "Idle replicas with a stopped Raft group", self.hibernating.clone());
         registry.register("disk_free_bytes", "Free space on the store's disk", self.disk_free_bytes.clone());
         registry.register("disk_stalled", "1 while the disk is stalled, otherwise 0", self.disk_stalled.clone());

@@ -34,7 +34,6 @@ use kv::api::KvError;
 use kv::locality::Locality;
 use kv::node::{Begin, Node, NodeConfig, Waiting};
 use kv::stall::StallMonitor;
-use raft_groups::disk::Dir;
 use raft_groups::network::{BoundedListener, GrpcConfig, GrpcTransport};
 use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
 use sql::destination::Root;
@@ -55,7 +54,7 @@ pub use runtimes::Runtimes;
 pub use security_history::SecurityMode;
 use sql_port::SqlPort;
 use startup_status::StartupStatus;
-pub use storage::Storage;
+pub use storage::{OpenRocksDb, Progress, Storage, StoreOptions, convert};
 pub use time::{NodeTime, UNKEPT_CLOCK_ERROR};
 
 /// How long a node that cannot go on may take to end: an engine that failed may never let go of a thread.
@@ -73,6 +72,8 @@ pub enum Beginning {
 pub struct NodeOptions {
     /// Where its data is.
     pub data: PathBuf,
+    /// The engine and the encryption of its store.
+    pub store: StoreOptions,
     /// The root of `nodelocal://` destinations: `extern` in the data directory by default, and none if it is `disabled`.
     pub external_io_dir: Option<PathBuf>,
     /// Where clients connect.
@@ -112,10 +113,10 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    fn sql_settings(&self, data: &dyn Dir, sql_addr: SocketAddr) -> SqlSettings {
+    fn sql_settings(&self, storage: &Storage, sql_addr: SocketAddr) -> SqlSettings {
         let file = ColumnFileRoom {
             directory: self.data.clone(),
-            capacity_bytes: self.memory.column_file_on(data.free_bytes().unwrap_or(0)),
+            capacity_bytes: self.memory.column_file_on(storage.dir.free_bytes().unwrap_or(0)),
             // Long before writes are refused.
             free_bytes_min: self.settings.disk_floor_bytes.saturating_mul(4),
         };
@@ -127,13 +128,14 @@ impl NodeOptions {
             reported: vec![
                 ("listen_addresses", sql_addr.ip().to_string()),
                 ("port", sql_addr.port().to_string()),
-                ("shared_buffers", format!("{}MB", self.memory.block_cache >> 20)),
+                ("shared_buffers", format!("{}MB", self.memory.block_cache_for(storage.engine_kind) >> 20)),
             ],
             external_io: match &self.external_io_dir {
                 Some(path) if path.as_os_str() == "disabled" => Root::Disabled,
                 Some(path) => Root::Directory(path.clone()),
                 None => Root::Directory(self.data.join("extern")),
             },
+            is_encrypted: self.store.key.is_some(),
             ..SqlSettings::default()
         }
     }
@@ -192,11 +194,11 @@ impl StartingNode {
         let clock = options.fault_hooks.then(|| FaultyTime::new(Arc::clone(&time)));
         let time = clock.clone().map_or(time, |clock| clock as Arc<dyn TimeSource>);
         let (path, error, memory) = (options.data.clone(), options.time.max_error(), options.memory);
-        let (security, files) = (options.security, options.files);
+        let (security, files, store) = (options.security, options.files, options.store.clone());
         let stalls = Arc::clone(&options.stalls);
         watchdog::start(&stalls);
         let mut storage =
-            raft.blocking(move || Storage::open(&path, time, error, memory, files, security, &stalls)).await?;
+            raft.blocking(move || Storage::open(&path, &store, time, error, memory, files, security, &stalls)).await?;
         let (tls, kv_callers) = (options.access.node_tls(), Some(clients.clone()));
         let throttle = options.fault_hooks.then(Arc::default);
         let config = GrpcConfig {
@@ -254,6 +256,7 @@ impl StartingNode {
         let metrics = Metrics::new();
         metrics.resources.set_memory_limits(self.options.memory.total, self.options.memory.sql);
         metrics.resources.watch_disk(self.options.data.clone(), &self.clients);
+        metrics.engine.watch(&self.storage.engine, &self.clients);
         self.storage.log_dir = metrics.resources.time_log_syncs(Arc::clone(&self.storage.log_dir));
         metrics
     }
@@ -316,7 +319,7 @@ impl StartingNode {
         let (sql_listener, http_listener) = self.bind().await?;
         let (sql_addr, http_addr) = (sql_listener.address(), http_listener.address());
         let transport = self.seen_transport();
-        let settings = self.options.sql_settings(&*self.storage.dir, sql_addr);
+        let settings = self.options.sql_settings(&self.storage, sql_addr);
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting) = (self.start_metrics(), Waiting::default());
         let connections = self.clients.scope();
@@ -329,6 +332,7 @@ impl StartingNode {
             log_dir: self.storage.log_dir,
             data_dir: self.storage.dir,
             engine: self.storage.engine,
+            create_store: self.storage.create_store,
             stalls: self.options.stalls,
             transport,
             hlc,

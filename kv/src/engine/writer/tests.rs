@@ -73,10 +73,6 @@ impl Engine for Door {
     fn sync(&self) -> Result<(), EngineError> {
         self.engine.sync()
     }
-
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
-    }
 }
 
 fn put(key: &str, value: &str) -> WriteBatch {

@@ -377,17 +377,19 @@ fn a_run_whose_applied_record_was_lost_is_applied_again() {
         cluster.replicated(3).await;
         let follower = if cluster.leaseholder("0000") == Some(3) { 2 } else { 3 };
         let engine = cluster.engine(follower);
-        let (before, seen) = (engine.disk_bytes(), engine.clone());
+        let (before, seen) = (engine.stats().disk_bytes, engine.clone());
         // The write after the rows fails, and those survive.
-        engine.interfere(Some(Arc::new(move |call| match !call.is_done && seen.disk_bytes() > before + (1 << 20) {
-            true => CallOutcome::Fails { error: std::io::ErrorKind::Other, survives: false },
-            false => CallOutcome::Succeeds,
+        engine.interfere(Some(Arc::new(move |call| {
+            match !call.is_done && seen.stats().disk_bytes > before + (1 << 20) {
+                true => CallOutcome::Fails { error: std::io::ErrorKind::Other, survives: false },
+                false => CallOutcome::Succeeds,
+            }
         })));
         let keys = Vec::from_iter((0..2_000).map(|number| row(&format!("{number:04}"))));
         let run = Ingest::of(keys.iter().map(|key| (&key[..], &[7; 1_000][..]))).expect("it has entries");
         cluster.send(1, RequestKind::Ingest(run)).await.expect("ingested");
         pass(1).await;
-        assert!(engine.is_poisoned() && engine.disk_bytes() > before + (1 << 20));
+        assert!(engine.is_poisoned() && engine.stats().disk_bytes > before + (1 << 20));
         let stats =
             |cluster: &Cluster| cluster.node(follower).store().held(DATA_RANGE_ID).expect("held").replica.stats();
         assert!(stats(&cluster).version_count < 2_000);

@@ -194,6 +194,7 @@ impl Cluster {
             log_dir: Arc::new(machine.log.clone()),
             data_dir: Arc::new(machine.log.clone()),
             engine: machine.engine.clone(),
+            create_store: None,
             stalls: Arc::default(),
             transport: self.network.connect(known, &address, hlc.clone()),
             hlc,

@@ -146,7 +146,12 @@ fn every_replica_indexes_deleted_keys_without_a_read_and_again_after_a_restart()
         let (start, end) = crate::mvcc::key::span(&row("job-0000"), &row("job-2499"));
         for id in cluster.running() {
             let reader = cluster.node(id).store().engine().snapshot();
-            let segment = reader.live_index().expect("a node has one").segment(&start, &end, false, cluster.now(id));
+            let segment = crate::mvcc::live_index(&*reader).expect("a node has one").segment(
+                &start,
+                &end,
+                false,
+                cluster.now(id),
+            );
             assert_eq!(
                 (segment.boundary, segment.listing.map(|listing| listing.keys.len())),
                 (None, Some(0)),

@@ -39,10 +39,6 @@ impl Engine for Failing {
     fn probe(&self) -> Result<(), EngineError> {
         self.check()
     }
-
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
-    }
 }
 
 #[test]

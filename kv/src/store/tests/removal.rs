@@ -147,10 +147,6 @@ impl Engine for Unsynced {
     fn sync(&self) -> Result<(), crate::engine::EngineError> {
         Ok(())
     }
-
-    fn disk_bytes(&self) -> u64 {
-        self.0.disk_bytes()
-    }
 }
 
 /// A split whose right side has no business here leaves its data over, which is cleared, over a crash too, before anything is

@@ -10,8 +10,8 @@ use kv::locality::Locality;
 use pgwire_server::access::Access;
 use pgwire_server::faults::LinkFault;
 use pgwire_server::node::{
-    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, RunningNode, Runtimes, SecurityMode, StartingNode,
-    machine_bytes,
+    Beginning, FileBudget, MemoryBudget, NodeOptions, NodeTime, OpenRocksDb, RunningNode, Runtimes, SecurityMode,
+    StartingNode, StoreOptions, machine_bytes,
 };
 use raft_groups::NodeId;
 use topology::{Latency, Topology};
@@ -29,6 +29,7 @@ pub(super) struct Cluster<'a> {
     pub topology: &'a Topology,
     pub path: &'a Path,
     pub files: FileBudget,
+    pub rocksdb: Option<OpenRocksDb>,
     pub runtimes: &'a Runtimes,
 }
 
@@ -73,6 +74,7 @@ impl Cluster<'_> {
 
         Ok(NodeOptions {
             data,
+            store: StoreOptions { rocksdb: self.rocksdb, ..StoreOptions::default() },
             external_io_dir: None,
             sql_addr: local(demo.sql_port + index as u16),
             rpc_addr: local(0),

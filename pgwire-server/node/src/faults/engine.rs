@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv::engine::{Engine, EngineError, Reader, Run, WriteBatch};
+use kv::engine::{Engine, EngineError, EngineStats, Reader, Run, WriteBatch};
 
 use super::delay::Delay;
 
@@ -73,7 +73,11 @@ impl Engine for FaultyEngine {
         self.inner.probe()
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.inner.disk_bytes()
+    fn note_garbage(&self, start: &[u8], end: &[u8], bytes: u64) {
+        self.inner.note_garbage(start, end, bytes);
+    }
+
+    fn stats(&self) -> EngineStats {
+        self.inner.stats()
     }
 }

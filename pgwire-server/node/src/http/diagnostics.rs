@@ -24,7 +24,7 @@ async fn file(state: HttpState, name: Bytes) -> Result<Bytes, String> {
 
 /// Leaves out the environment, which may hold credentials.
 fn process() -> String {
-    let arguments = Vec::from_iter(std::env::args_os());
+    let arguments = without_key_commands(std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()));
     let mut text = format!("version: {}\narguments: {arguments:?}\n", crate::version::BUILD);
     for path in ["/proc/version", "/proc/loadavg", "/proc/self/status", "/proc/self/limits", "/proc/self/io"] {
         if let Ok(contents) = std::fs::read_to_string(path) {
@@ -32,4 +32,28 @@ fn process() -> String {
         }
     }
     text
+}
+
+/// A command that prints an encryption key may contain that key, or a token for it.
+fn without_key_commands(arguments: impl Iterator<Item = String>) -> Vec<String> {
+    let is_secret = |flag: &str| flag.starts_with("--") && flag.ends_with("-key-command");
+    let mut shown: Vec<String> = Vec::new();
+    for argument in arguments {
+        shown.push(match argument.split_once('=') {
+            _ if shown.last().is_some_and(|flag| is_secret(flag)) => "<redacted>".to_owned(),
+            Some((flag, _)) if is_secret(flag) => format!("{flag}=<redacted>"),
+            _ => argument,
+        });
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn key_commands_are_redacted() {
+        let given = ["--encryption-key-command", "echo a=b", "--previous-encryption-key-command=echo c", "--data=d"];
+        let shown = super::without_key_commands(given.into_iter().map(str::to_owned));
+        assert_eq!(shown, [given[0], "<redacted>", "--previous-encryption-key-command=<redacted>", given[3]]);
+    }
 }

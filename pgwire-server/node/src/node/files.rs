@@ -8,6 +8,8 @@
 //! | connections with other nodes | 40 | 64 | 4,096 |
 //! | unauthenticated sockets on the SQL, RPC and HTTP ports, each | 12 | 16 | 1,024 |
 //! | left for SQL sessions | 84 | 752 | 55,356 |
+//!
+//! The engine also gets the descriptors that even the most sessions would leave unused.
 
 use anyhow::{Result, ensure};
 use raft_groups::network::SocketLimits;
@@ -51,7 +53,7 @@ impl FileBudget {
         let max = (memory_bytes / nodes / SESSION_BYTES).max(usual.max).min(session_room);
         FileBudget {
             process_limit,
-            engine,
+            engine: engine + files.saturating_sub(reserved_files + SESSIONS_MAX),
             connections: ConnectionLimits { max, ..usual },
             session_room,
             peers,

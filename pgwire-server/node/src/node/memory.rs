@@ -5,7 +5,8 @@
 //! | statements and sessions | 32 MiB | 256 MiB | 4 GiB |
 //! | column cache | 32 MiB | 256 MiB | 4 GiB |
 //! | its file, on a disk with ten times as much free | 512 MiB | 4 GiB | 64 GiB |
-//! | block cache | 8 MiB | 64 MiB | 1 GiB |
+//! | block cache of RocksDB | 128 MiB | 1 GiB | 16 GiB |
+//! | block cache of fjall | 8 MiB | 64 MiB | 1 GiB |
 //! | row cache | 4 MiB | 32 MiB | 512 MiB |
 //! | a memtable, and the log's newest entries | 4 MiB | 16 MiB | 64 MiB |
 //! | a batch of a bulk load | 1 MiB | 8 MiB | 8 MiB |
@@ -14,6 +15,8 @@
 //! Most is left to the operating system, whose cache of the store's files the block cache relies on.
 
 mod cgroup;
+
+use kv_engine::EngineKind;
 
 /// What a machine is taken to have that does not tell.
 const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
@@ -29,8 +32,8 @@ pub struct MemoryBudget {
     pub column_cache: usize,
     /// Not memory: the file for those that it has no room for. If not given, see [`MemoryBudget::column_file_on`].
     pub column_file: Option<u64>,
-    /// The storage engine's blocks.
-    pub block_cache: usize,
+    /// The storage engine's blocks. If not given, see [`MemoryBudget::block_cache_for`].
+    pub block_cache: Option<usize>,
     /// The rows that were read by key lately.
     pub row_cache: usize,
     /// The memtables that are being written to, and as much of the log's newest entries.
@@ -52,13 +55,18 @@ impl MemoryBudget {
             sql: bytes / 16,
             column_cache: bytes / 16,
             column_file: None,
-            block_cache: bytes / 64,
+            block_cache: None,
             row_cache: bytes / 128,
             memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),
             bulk_batch: (bytes / 512).min(8 << 20),
             write_buffers: bytes / 256,
             awake_replicas: (bytes >> 21).min(4_096),
         }
+    }
+
+    /// The size of an engine's block cache. A miss costs RocksDB more, because its blocks are larger and more compressed.
+    pub fn block_cache_for(&self, engine: EngineKind) -> usize {
+        self.block_cache.unwrap_or(self.total / if engine == EngineKind::RocksDb { 4 } else { 64 })
     }
 
     /// How large the column cache's file may grow on a disk that has so many bytes free.

@@ -1,13 +1,20 @@
 //! A node's data directory: who may use it, what its clock promised, the log and the engine.
 //!
 //! ```text
-//!   <data>/LOCK       held while a process uses the directory
-//!   <data>/ceiling    the clock's ceiling
-//!   <data>/log/       the shared write-ahead log
-//!   <data>/engine/    the storage engine
+//!   <data>/LOCK         held while a process uses the directory
+//!   <data>/ceiling      the clock's ceiling
+//!   <data>/log/         the shared write-ahead log
+//!   <data>/engine/      the storage engine
+//!   <data>/encryption   in an encrypted store: the ID of its key
 //! ```
 //!
-//! [`security_history`] adds a marker file.
+//! [`security_history`] adds a marker file, and a [conversion](convert) its work directories.
+
+mod convert;
+mod deferred;
+mod keys;
+mod options;
+mod switch;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,14 +22,24 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clock::{Hlc, TimeSource};
-use kv::engine::{BufferedEngine, Engine, FjallEngine, FjallOptions};
+use kv::engine::{BufferedEngine, Engine};
+use kv::node::CreateStore;
 use kv::stall::{MonitoredCeiling, StallMonitor};
 use kv::store::{DiskGuard, StoreIdentity};
+use kv_engine::EngineKind;
 use raft_groups::disk::{CeilingCell, Dir, DirLock, DurableCell, OsDir};
 
+pub use self::convert::{Progress, convert};
+use self::deferred::DeferredEngine;
+use self::options::EngineOpener;
+pub use self::options::{OpenRocksDb, StoreOptions};
 use super::files::FileBudget;
 use super::memory::MemoryBudget;
 use super::security_history::{self, SecurityMode};
+
+/// The names of the two subdirectories that hold rows.
+const ENGINE: &str = "engine";
+const LOG: &str = "log";
 
 /// Long enough under load for most intents to be resolved in it, and flushed in some milliseconds.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
@@ -31,8 +48,8 @@ const WRITE_BUFFER_BYTES: usize = 1 << 20;
 const LOCK_ATTEMPTS: u32 = 400;
 const LOCK_PAUSE: Duration = Duration::from_millis(25);
 
-/// Enough free space to open the engine.
-const ENGINE_OPEN_BYTES: u64 = 1 << 20;
+/// Opening an engine may flush its journal, which holds up to so many memtables.
+const JOURNAL_MEMTABLES: u64 = 4;
 
 /// A data directory, opened.
 pub struct Storage {
@@ -48,20 +65,26 @@ pub struct Storage {
     pub hlc: Arc<Hlc>,
     /// The storage engine.
     pub engine: Arc<dyn Engine>,
+    /// Which engine that is. For a new store, the one that it gets unless its cluster is at an older version.
+    pub engine_kind: EngineKind,
+    /// Creates the engine of a new store, once the version of its cluster is known.
+    pub create_store: Option<CreateStore>,
 }
 
 impl Storage {
     /// Whether a node has ever used the directory.
     pub fn exists(path: &Path) -> bool {
-        path.join("engine").is_dir()
+        path.join(ENGINE).is_dir() || switch::is_pending(path)
     }
 
     /// Opens a data directory, making it if needed.
     ///
     /// # Errors
-    /// When another process uses the directory, it cannot be read, or its history forbids this security mode.
+    /// When another process uses the directory, it cannot be read, it needs another engine or key, or its history forbids this
+    /// security mode.
     pub fn open(
         path: &Path,
+        store: &StoreOptions,
         source: Arc<dyn TimeSource>,
         max_clock_error: Duration,
         memory: MemoryBudget,
@@ -69,37 +92,50 @@ impl Storage {
         security: SecurityMode,
         stalls: &Arc<StallMonitor>,
     ) -> Result<Storage> {
-        let place = || format!("cannot use the data directory {}", path.display());
-        let dir = OsDir::open(path).with_context(place)?;
-        let lock = wait_for_lock(&dir).with_context(place)?;
-        let log_dir = Arc::new(dir.subdirectory("log").with_context(place)?);
-        let dir: Arc<dyn Dir> = Arc::new(dir);
+        let open = || -> Result<Storage> {
+            let data = OsDir::open(path)?;
+            let lock = wait_for_lock(&data)?;
+            switch::finish(path)?;
 
-        // Opening the engine can create files, so a full disk gives up its ballast first.
-        if dir.free_bytes().is_ok_and(|free| free < ENGINE_OPEN_BYTES) {
-            DiskGuard::new(Arc::clone(&dir), &kv::Settings::default()).look().with_context(place)?;
-        }
-        let (cache_bytes, memtable_bytes) = (memory.block_cache as u64, memory.memtable as u64);
-        let engine = FjallEngine::open(
-            &path.join("engine"),
-            FjallOptions { cache_bytes, memtable_bytes, cached_files: files.engine, ..FjallOptions::default() },
-        )
-        .with_context(place)?;
-        let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
-        let former = ceiling.read().with_context(place)?;
+            // A store that is refused for its engine or its key is left as it is.
+            let found = EngineKind::detect(&path.join(ENGINE))?;
+            let engine_kind = store.engine_for(found)?;
+            keys::check(&data, store, found)?;
+            switch::discard_copy(path)?;
 
-        let format = StoreIdentity::load(&*engine.snapshot()).with_context(place)?.map(|store| store.format_version);
-        let ceiling = security_history::open(&dir, security, format, ceiling).with_context(place)?;
+            // Opening the engine can create files, so a full disk gives up its ballast first.
+            let dir: Arc<dyn Dir> = Arc::new(data.clone());
+            if dir.free_bytes().is_ok_and(|free| free < JOURNAL_MEMTABLES * memory.memtable as u64) {
+                DiskGuard::new(Arc::clone(&dir), &kv::Settings::default()).look()?;
+            }
+            keys::adopt(&data, store)?;
+            let log_dir = keys::log_dir(&data, store.key.as_ref())?;
 
-        let hlc = Arc::new(Hlc::new(source, max_clock_error, MonitoredCeiling::start(ceiling, stalls), former));
-        Ok(Storage {
-            lock,
-            is_new: format.is_none(),
-            dir,
-            log_dir,
-            hlc,
-            engine: Arc::new(BufferedEngine::new(engine, WRITE_BUFFER_BYTES)),
-        })
+            let opener = EngineOpener {
+                path: data.subdirectory(ENGINE)?.path().to_owned(),
+                store: store.clone(),
+                memory,
+                files,
+            };
+            let deferred = DeferredEngine::open(opener, found)?;
+            let ceiling = CeilingCell::new(DurableCell::new(Arc::clone(&dir), "ceiling"));
+            let former = ceiling.read()?;
+
+            let format = StoreIdentity::load(&*deferred.snapshot())?.map(|store| store.format_version);
+            let ceiling = security_history::open(&dir, security, format, ceiling)?;
+
+            Ok(Storage {
+                lock,
+                is_new: format.is_none(),
+                dir,
+                log_dir,
+                hlc: Arc::new(Hlc::new(source, max_clock_error, MonitoredCeiling::start(ceiling, stalls), former)),
+                engine_kind,
+                create_store: Some(deferred.creator()),
+                engine: Arc::new(BufferedEngine::new(deferred, WRITE_BUFFER_BYTES)),
+            })
+        };
+        open().with_context(|| format!("cannot use the data directory {}", path.display()))
     }
 }
 

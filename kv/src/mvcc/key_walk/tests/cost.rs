@@ -50,10 +50,6 @@ impl Engine for Counting<MemoryEngine> {
     fn sync(&self) -> Result<(), EngineError> {
         self.0.sync()
     }
-
-    fn disk_bytes(&self) -> u64 {
-        self.0.disk_bytes()
-    }
 }
 
 impl Reader for Counting<Box<dyn Reader>> {

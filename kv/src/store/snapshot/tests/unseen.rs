@@ -88,10 +88,6 @@ impl Engine for Seen {
     fn sync(&self) -> Result<(), EngineError> {
         self.engine.sync()
     }
-
-    fn disk_bytes(&self) -> u64 {
-        self.engine.disk_bytes()
-    }
 }
 
 fn open(engine: Arc<dyn Engine>) -> (Arc<Replica>, Arc<AtomicBool>) {

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use clock::Random;
 use fjall::{AbstractTree, Database, KeyspaceCreateOptions};
+use kv_conformance::copy_tree;
+use kv_engine::{Engine, EngineError, WriteBatch};
 use tempfile::TempDir;
 
 use super::*;
-use crate::engine::fjall_engine::tests::flush;
-use crate::engine::fjall_engine::{ROWS_TREE, SYSTEM_TREE};
-use crate::engine::tests::copy_tree;
-use crate::engine::{Engine, EngineError, FjallEngine, FjallOptions, WriteBatch};
+use crate::engine::tests::flush;
+use crate::engine::{FjallEngine, FjallOptions, ROWS_TREE, SYSTEM_TREE};
 
 const COUNT_KEY: &[u8] = b"\x01count";
 

@@ -4,11 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use fjall::LsmError;
-
-use crate::engine::EngineError;
-
-const REPLACE: &str =
-    "keep the data directory and follow \"Replace a node's store\" in docs/operations/disaster-recovery.md";
+use kv_engine::EngineError;
 
 /// The operating system's code for a failed device, which has no [`ErrorKind`].
 const EIO: i32 = 5;
@@ -27,16 +23,11 @@ pub(super) enum Fault {
 impl Fault {
     /// The error for the store in this directory.
     pub fn at(&self, path: &Path) -> EngineError {
-        let path = path.display();
-        let message = match self {
-            Fault::Damage(cause) => format!("the store in {path} is damaged ({cause}): {REPLACE}"),
-            Fault::Poisoned => format!(
-                "a write, flush or compaction failed in the store in {path}, for a cause that is logged above. \
-                 Unless that is a lack of disk space or file descriptors, the store is damaged: {REPLACE}"
-            ),
-            Fault::Other(cause) => format!("cannot use the store in {path}: {cause}"),
-        };
-        EngineError::Storage(message.into())
+        match self {
+            Fault::Damage(cause) => EngineError::damaged(path, cause),
+            Fault::Poisoned => EngineError::poisoned(path),
+            Fault::Other(cause) => EngineError::unusable(path, cause),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The engine of production: fjall, a log-structured merge tree in Rust.
+//! An engine on fjall, a log-structured merge tree in Rust.
 //!
 //! Each write is flushed to the operating system, none is synced by itself: the Raft log is what makes writes durable, and it is purged
 //! only below what [`Engine::sync`] has persisted.
@@ -39,6 +39,7 @@
 mod blob_names;
 mod error;
 mod journal;
+mod layout;
 mod manifests;
 mod reader;
 mod recovery;
@@ -52,45 +53,22 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use fjall::compaction::Leveled;
-use fjall::config::RestartIntervalPolicy;
-use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode, Snapshot};
+use fjall::{AbstractTree, CompressionType, Database, Keyspace, PersistMode, Snapshot};
+use kv_engine::{Engine, EngineError, EngineStats, Reader, Run, RunSize, WriteBatch, WriteOp};
 use parking_lot::{Mutex, MutexGuard};
 
 use self::blob_names::BlobNames;
 use self::error::Fault;
+pub use self::layout::Layout;
 use self::reader::{FjallReader, SENTINEL_KEY, Trees, is_row};
 use self::syncer::JournalSyncer;
-use super::{Engine, EngineError, Reader, Run, WriteBatch, WriteOp};
 
 /// What fjall calls the trees. A store that was made with only the first keeps everything there.
 const SYSTEM_TREE: &str = "meridian";
 const ROWS_TREE: &str = "rows";
 
-/// Values of at least this many bytes are kept apart from their keys. Elsewhere an entry's block is read whole by whoever looks for
-/// a key next to it, each time where it is too large for the cache. A store keeps what it was made with.
-const APART_FROM_BYTES: u32 = 1 << 20;
-
 /// With so many memtables to be written out, fjall has writers wait.
 const SEALED_MEMTABLES_MAX: usize = 4;
-
-/// How large a table grows: so small that most of a range lies in tables of its own. A store keeps what it was made with.
-const TABLE_BYTES: u64 = 16 << 20;
-
-/// Every so many keys of a block one is stored whole. A cursor decodes all from there on at both of its bounds, and each read of a key
-/// that the row cache lacks takes one. With fjall's 16 that is up to half as long again, and saves two bytes a row. A store keeps what it
-/// was made with.
-const RESTART_INTERVAL: u8 = 4;
-
-/// A smaller batch is not worth a file.
-const INGESTED_BYTES_MIN: usize = 1 << 20;
-
-/// A smaller one is worth a file only where no key lies yet, and not each time at the price of a flush: every fourth table has all that
-/// the four overlap rewritten.
-const LARGE_RUN_BYTES: usize = 5 << 20;
-
-/// A run of so many writes is large whatever their size: a memtable's cost is mostly per entry.
-const LARGE_RUN_WRITES: usize = 64_000;
 
 /// With so many runs that wait for compaction none is added: from 20 on, fjall slows all writers down.
 const WAITING_RUNS_MAX: usize = 12;
@@ -101,10 +79,15 @@ const COMPACTED_RUNS_MIN: usize = 4;
 /// A batch of more writes keeps the next writer waiting for a millisecond and longer.
 const PROMPT_WRITES_MAX: usize = 1_000;
 
+/// A compaction stops all reads for a time that is quadratic in the number of tables: over half a second with so many.
+const TABLES_MAX: u64 = 4_096;
+
 /// How much fjall may use.
 #[derive(Clone, Copy, Debug)]
 pub struct FjallOptions {
-    /// Block cache, in bytes. Blocks are not compressed, so one that it lacks is only copied from the operating system's.
+    /// How a new store's files are written.
+    pub layout: Layout,
+    /// Block cache, in bytes. A block that it lacks usually comes from the operating system's cache.
     pub cache_bytes: u64,
     /// The size of the memtables of both trees together at which they are written out, in bytes. Five times as much may be in memory at
     /// once: what is being written to, and four that wait.
@@ -118,7 +101,13 @@ pub struct FjallOptions {
 
 impl Default for FjallOptions {
     fn default() -> Self {
-        FjallOptions { cache_bytes: 64 << 20, memtable_bytes: 16 << 20, worker_threads: 4, cached_files: 900 }
+        FjallOptions {
+            layout: Layout::Plain,
+            cache_bytes: 64 << 20,
+            memtable_bytes: 16 << 20,
+            worker_threads: 4,
+            cached_files: 900,
+        }
     }
 }
 
@@ -192,14 +181,10 @@ impl FjallEngine {
             .max_cached_files(Some(options.cached_files))
             .worker_threads(options.worker_threads.max(1))
             .max_journaling_size(u64::MAX)
+            // Recovery parses the journal, and earlier releases cannot decompress it.
+            .journal_compression(CompressionType::None)
             .open()?;
-        let settings = || {
-            KeyspaceCreateOptions::default()
-                .max_memtable_size(u64::MAX)
-                .data_block_restart_interval_policy(RestartIntervalPolicy::all(RESTART_INTERVAL))
-                .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)))
-                .with_kv_separation(Some(KvSeparationOptions::default().separation_threshold(APART_FROM_BYTES)))
-        };
+        let settings = || options.layout.tree_options();
         let has_one_tree = database.keyspace_exists(SYSTEM_TREE) && !database.keyspace_exists(ROWS_TREE);
         // First, so that a store whose making was cut short is not taken for such a one.
         let rows = database.keyspace(if has_one_tree { SYSTEM_TREE } else { ROWS_TREE }, settings)?;
@@ -300,15 +285,15 @@ impl FjallEngine {
     /// Whether a run is to get tables of its own; and if so, takes it that it does.
     fn admits_run(&self, run: &dyn Run) -> Result<bool, EngineError> {
         let Some((start, end)) = run.span() else { return Ok(false) };
-        let (rows, bytes) = (&self.trees.rows, run.size_bytes_up_to(LARGE_RUN_BYTES));
+        let (rows, size) = (&self.trees.rows, run.size());
         // Runs in two trees would not be one batch.
-        if !is_row(&start) || bytes < INGESTED_BYTES_MIN || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
+        if !is_row(&start) || size == RunSize::Small || rows.tree.l0_run_count() >= WAITING_RUNS_MAX {
             return Ok(false);
         }
         let is_amid_writes = memtable_bytes(rows) > 0;
         let seals_early_again = is_amid_writes && self.was_sealed_early.load(Ordering::Relaxed);
         let overlaps = || self.snapshot().cursor(&start, &end, false).advance();
-        if bytes < LARGE_RUN_BYTES && run.write_count() < LARGE_RUN_WRITES && (seals_early_again || overlaps()?) {
+        if size == RunSize::Medium && (seals_early_again || overlaps()?) {
             return Ok(false);
         }
         self.was_sealed_early.store(is_amid_writes, Ordering::Relaxed);
@@ -441,7 +426,15 @@ impl Engine for FjallEngine {
         self.database.persist(PersistMode::Buffer).map_err(|error| self.trees.error(error))
     }
 
-    fn disk_bytes(&self) -> u64 {
-        self.database.disk_space().unwrap_or(0)
+    fn stats(&self) -> EngineStats {
+        let total = |count: fn(&Keyspace) -> usize| self.trees.each().map(count).sum::<usize>() as u64;
+        EngineStats {
+            disk_bytes: self.database.disk_space().unwrap_or(0),
+            files: total(|tree| tree.tree.table_count()),
+            files_limit: TABLES_MAX,
+            level0_runs: total(|tree| tree.tree.l0_run_count()),
+            memtable_bytes: self.database.write_buffer_size(),
+            ..EngineStats::default()
+        }
     }
 }

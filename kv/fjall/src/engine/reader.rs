@@ -6,12 +6,12 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use fjall::{AbstractTree, Keyspace, Readable, Snapshot, UserKey, UserValue};
+use kv_engine::{Cursor, EngineError, Reader};
+use kv_types::keys;
+use kv_types::limits::ENGINE_KEY_BYTES_MAX;
 use lsm_tree::{BoxedIterator, Tree, ValueType};
 
 use super::error::Fault;
-use crate::engine::{Cursor, EngineError, Reader};
-use crate::keys;
-use crate::limits::ENGINE_KEY_BYTES_MAX;
 
 /// Values of at least this many bytes are shared with fjall's block or memtable instead of copied.
 const SHARE_FROM_BYTES: usize = 4096;

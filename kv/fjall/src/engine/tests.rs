@@ -2,10 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use clock::Random;
+use fjall::KeyspaceCreateOptions;
+use fjall::compaction::Leveled;
+use kv_conformance::{Model, apply, check, collect, copy_tree};
 
+use super::layout::APART_FROM_BYTES;
 use super::*;
-use crate::engine::tests::{collect, run_of};
+
+const TABLE_BYTES: u64 = Layout::Plain.table_bytes();
 
 fn open(path: &Path) -> FjallEngine {
     FjallEngine::open(path, FjallOptions::default()).expect("it opens")
@@ -202,29 +208,6 @@ fn a_flush_that_ends_during_a_write_shows_nothing_of_that() {
 }
 
 #[test]
-fn reads_take_keys_and_bounds_that_are_too_long_to_store() {
-    let directory = tempfile::tempdir().unwrap();
-    let engine = open(directory.path());
-    let longest = vec![5; crate::limits::ENGINE_KEY_BYTES_MAX];
-    let stored = [vec![5], longest.clone(), vec![6]];
-    let mut batch = WriteBatch::new();
-    stored.iter().for_each(|key| batch.put(key.clone(), "v"));
-    engine.write(batch).unwrap();
-
-    let too_long = [0, 9].map(|last| [&longest[..], &[last]].concat());
-    let reader = engine.snapshot();
-    assert_eq!(reader.get(&too_long[0]).unwrap(), None);
-    let bounds = [&stored[..], &too_long[..], &[vec![7; 70_000]]].concat();
-    for (start, end) in bounds.iter().flat_map(|start| bounds.iter().map(move |end| (start, end))) {
-        let mut cursor = reader.cursor(start, end, false);
-        for key in stored.iter().filter(|key| (start..end).contains(key)) {
-            assert!(cursor.advance().unwrap() && cursor.key() == &key[..]);
-        }
-        assert!(!cursor.advance().unwrap());
-    }
-}
-
-#[test]
 fn blob_files_take_names_that_were_reserved_before() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path());
@@ -246,8 +229,131 @@ fn a_run_of_many_small_writes_bypasses_the_memtable_even_where_it_overlaps() {
     let engine = open(directory.path());
     for value in ["old", "new"] {
         let mut batch = WriteBatch::new();
-        (0..LARGE_RUN_WRITES).for_each(|at| batch.put(format!("\x04{at:020}"), value));
+        (0..64_000).for_each(|at| batch.put(format!("\x04{at:020}"), value));
         engine.ingest(&batch.sorted()).expect("ingested");
         assert_eq!(memtable_bytes(&engine.trees.rows), 0);
+    }
+}
+
+/// Journals that were sealed but whose memtables were not written out when the process was killed: fjall keeps writers waiting
+/// while four or more such memtables are there, and only flushes end that.
+#[test]
+#[allow(clippy::disallowed_methods, reason = "puts together what a killed process leaves of fjall's own files")]
+#[ignore = "slow"]
+fn fjall_takes_writes_after_a_kill_that_left_many_sealed_journals() {
+    const JOURNAL_BYTES: u64 = 65 << 20;
+    let (life, killed) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
+    let options = FjallOptions { memtable_bytes: 64 << 20, ..FjallOptions::default() };
+    let journals = |dir: &std::path::Path| -> Vec<std::path::PathBuf> {
+        let entries = std::fs::read_dir(dir).expect("a store").flatten().map(|entry| entry.path());
+        entries.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).collect()
+    };
+    let mut model = Model::new();
+    {
+        let engine = FjallEngine::open(life.path(), options).expect("opens");
+        copy_tree(life.path(), killed.path());
+        std::fs::remove_file(killed.path().join("SYNCED")).expect("it would not list the journals");
+        let value = Bytes::from(vec![7; 1 << 20]);
+        let mut written = 0;
+        while written < 6 * JOURNAL_BYTES {
+            let mut batch = WriteBatch::new();
+            batch.put(written.to_be_bytes().to_vec(), value.clone());
+            apply(&mut model, &batch);
+            engine.write(batch).expect("writes");
+            written += value.len() as u64;
+            // A link survives fjall's removal of a journal whose memtable is written out.
+            for journal in journals(life.path()) {
+                let kept = killed.path().join(journal.file_name().expect("a journal has a name"));
+                let Some(listed) = inode(&journal) else { continue };
+                if inode(&kept) != Some(listed) {
+                    let _ = std::fs::remove_file(&kept);
+                    // It may be gone just now, but not unseen: writing it took longer than from one write to the next.
+                    let _ = std::fs::hard_link(&journal, &kept);
+                }
+            }
+        }
+    }
+    assert!(journals(killed.path()).len() >= 5, "{:?}", journals(killed.path()));
+    let engine = FjallEngine::open(killed.path(), options).expect("opens as after a kill");
+    let mut batch = WriteBatch::new();
+    batch.put(&b"later"[..], &b"x"[..]);
+    apply(&mut model, &batch);
+    engine.write(batch).expect("writes");
+    check(&*engine.snapshot(), &model, b"", b"");
+}
+
+#[allow(clippy::disallowed_methods, reason = "as above")]
+fn inode(path: &std::path::Path) -> Option<u64> {
+    use std::os::unix::fs::MetadataExt;
+    std::fs::metadata(path).map(|metadata| metadata.ino()).ok()
+}
+
+/// So many mebibytes of keys that begin with a byte.
+fn run_of(prefix: u8, mebibytes: u32, filling: u8) -> WriteBatch {
+    let mut batch = WriteBatch::new();
+    (0..mebibytes << 10).for_each(|at| batch.put([&[prefix][..], &at.to_be_bytes()].concat(), vec![filling; 1 << 10]));
+    batch
+}
+
+#[test]
+fn ingested_runs_keep_their_place_among_writes_over_a_restart() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
+    let (mut engine, mut model) = (open(), Model::new());
+    for (filling, is_ingested) in (1..).zip([false, true, true, false]) {
+        let (batch, reader) = (run_of(4, 8 - u32::from(filling), filling), engine.snapshot());
+        if is_ingested { engine.ingest(&batch.clone().sorted()) } else { engine.write(batch.clone()) }
+            .expect("written");
+        check(&*reader, &model, &[4, 0, 0, 0, 0], b"");
+        apply(&mut model, &batch);
+        check(&*engine.snapshot(), &model, &[4, 0, 0, 0, 0], b"");
+        drop((reader, engine));
+        engine = open();
+        check(&*engine.snapshot(), &model, &[4, 0, 0, 0, 0], b"");
+    }
+}
+
+#[test]
+fn dropped_tables_stay_for_their_readers_and_take_nothing_else_along() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || FjallEngine::open(directory.path(), FjallOptions::default()).expect("it opens");
+    let count = |reader: &dyn Reader| [4, 5].map(|prefix| collect(reader, &[prefix], &[prefix + 1], false).len());
+    let engine = open();
+    engine.ingest(&run_of(5, 1, 0).sorted()).expect("written");
+    // In the journal, and then in a table that stays for a key beyond the span.
+    let mut mixed = run_of(4, 1, 0);
+    mixed.put(&b"\x06"[..], "x");
+    engine.write(mixed).expect("written");
+    engine.ingest(&run_of(4, 5, 1).sorted()).expect("written");
+    let before = engine.snapshot();
+    engine.drop_tables(&[4], &[5]).expect("dropped");
+    assert_eq!((count(&*before), count(&*engine.snapshot())), ([5_120, 1_024], [1_024, 1_024]));
+    drop((before, engine));
+    assert_eq!(count(&*open().snapshot()), [1_024, 1_024]);
+}
+
+/// A store that the previous release may have to open again must not use the codec that it lacks.
+#[test]
+fn only_the_compressed_layout_compresses() {
+    for layout in [Layout::Plain, Layout::Compressed] {
+        let directory = tempfile::tempdir().expect("a directory");
+        drop(
+            FjallEngine::open(directory.path(), FjallOptions { layout, ..FjallOptions::default() }).expect("it opens"),
+        );
+
+        // The layout of an existing store does not follow the options.
+        let options = FjallOptions { layout: Layout::Compressed, ..FjallOptions::default() };
+        let engine = FjallEngine::open(directory.path(), options).expect("it opens");
+        let mut batch = run_of(4, 2, 7);
+        batch.put(vec![5], vec![7; 2 << 20]);
+        engine.write(batch).expect("written");
+        let journal = journal::read_batches(&journal::path(directory.path(), 0), 0).expect("read");
+        assert!(journal.last().is_some_and(|batch| batch.end > 4 << 20));
+
+        flush(&engine);
+        let rows = &engine.trees.rows.tree;
+        rows.major_compact(TABLE_BYTES, u64::MAX).expect("compacted");
+        let bytes = rows.disk_space();
+        assert!(if layout == Layout::Plain { bytes > 4 << 20 } else { bytes < 1 << 20 }, "{layout:?}: {bytes} bytes");
     }
 }

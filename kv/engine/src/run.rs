@@ -4,10 +4,26 @@
 
 use bytes::BytesMut;
 
-use super::{EngineError, WriteBatch, WriteOp};
+use crate::{EngineError, WriteBatch, WriteOp};
 
 /// The keys and values of a batch that is made of a run share buffers of this size.
 const BUFFER_BYTES: usize = 64 << 10;
+
+/// The bounds between the [`RunSize`]s. A memtable's cost is mostly per entry, so many small writes are a large run too.
+const MEDIUM_BYTES: usize = 1 << 20;
+const LARGE_BYTES: usize = 5 << 20;
+const LARGE_WRITES: usize = 64_000;
+
+/// Whether a run is worth a file of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunSize {
+    /// It is not.
+    Small,
+    /// Only where no key lies yet: every fourth file that overlaps others has all of them rewritten.
+    Medium,
+    /// It is.
+    Large,
+}
 
 /// Is given a key and its value; without a value, the key is deleted.
 pub type RunVisitor<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), EngineError> + 'a;
@@ -28,6 +44,15 @@ pub trait Run {
     /// # Errors
     /// The first of the visitor's.
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError>;
+
+    /// Whether it is worth a file of its own.
+    fn size(&self) -> RunSize {
+        match self.size_bytes_up_to(LARGE_BYTES) {
+            ..MEDIUM_BYTES => RunSize::Small,
+            MEDIUM_BYTES..LARGE_BYTES if self.write_count() < LARGE_WRITES => RunSize::Medium,
+            _ => RunSize::Large,
+        }
+    }
 
     /// The same writes as a batch.
     fn to_batch(&self) -> WriteBatch {

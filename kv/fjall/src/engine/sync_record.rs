@@ -17,9 +17,11 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use prost::Message;
-use raft_groups::disk::SECTOR_BYTES;
 
 use super::journal::Batch;
+
+/// The unit in which a disk writes all or nothing.
+const SECTOR_BYTES: usize = 512;
 
 pub(super) const FILE: &str = "SYNCED";
 
