@@ -8,6 +8,7 @@
 
 mod backups;
 mod role_names;
+mod storage;
 mod taken_names;
 mod text_rules;
 
