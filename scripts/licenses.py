@@ -4,7 +4,7 @@
     crates.txt   each crate with its license and source, then each distinct text with the crates that it comes from
     rust.html    the notices of Rust's standard library
 
-It compiles nothing, and fails if it finds no license text for a crate that needs one.
+It covers a build with RocksDB, compiles nothing, and fails if it finds no license text for a crate that needs one.
 """
 
 import argparse
@@ -22,6 +22,11 @@ NOTICE_NAME = re.compile(r"licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = {".rs", ".c", ".h", ".py", ".sh", ".toml", ".yml", ".yaml"}
 # These licenses do not ask for their text to be passed on.
 WITHOUT_CONDITIONS = {"0BSD", "CC0-1.0", "MIT-0", "Unlicense"}
+# These crates also hold the GPL: for programs that are not compiled, and as the alternative license of RocksDB.
+APPLICABLE_TEXTS = {
+    "librocksdb-sys": ["rocksdb/LICENSE.Apache", "rocksdb/LICENSE.leveldb"],
+    "lz4-sys": ["LICENSE", "liblz4/lib/LICENSE"],
+}
 HEADER = """\
 Meridian is built from the following crates, unmodified. The source of each, including those under the Mozilla Public
 License, is published in Cargo's default registry under the name and version given here.
@@ -42,23 +47,29 @@ def run(*command: str) -> str:
     return subprocess.check_output(command, cwd=ROOT, encoding="utf-8").strip()
 
 
-def read_texts(directory: Path) -> dict[str, str]:
+def find_texts(directory: Path) -> list[str]:
     """Searches subdirectories too, because bundled libraries such as jemalloc have licenses of their own."""
-    texts = {}
+    names = []
     for path in sorted(directory.rglob("*")):
         name = str(path.relative_to(directory))
         if NOTICE_NAME.search(name) and path.suffix not in SOURCE_SUFFIXES and path.is_file():
-            texts[name] = path.read_text(encoding="utf-8", errors="replace").strip("\n")
-    return texts
+            names.append(name)
+    return names
+
+
+def read_texts(crate_name: str, directory: Path) -> dict[str, str]:
+    names = APPLICABLE_TEXTS.get(crate_name) or find_texts(directory)
+    return {name: (directory / name).read_text(encoding="utf-8", errors="replace").strip("\n") for name in names}
 
 
 def dependencies() -> list[Crate]:
     """The binary's third-party crates. `cargo metadata` alone would include those that only tests enable."""
-    tree = run("cargo", "tree", "--locked", "--package=pgwire-server", "--edges=normal", "--prefix=none")
+    flags = ("--locked", "--features=pgwire-server/rocksdb")
+    tree = run("cargo", "tree", *flags, "--package=pgwire-server", "--edges=normal", "--prefix=none")
     used = {" ".join(line.split()[:2]) for line in tree.splitlines()}
 
     host = run("rustc", "--print=host-tuple")
-    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}"))
+    metadata = json.loads(run("cargo", "metadata", *flags, "--format-version=1", f"--filter-platform={host}"))
     packages = {f"{package['name']} v{package['version']}": package for package in metadata["packages"]}
 
     return [
@@ -67,7 +78,7 @@ def dependencies() -> list[Crate]:
             license=package["license"] or "",
             repository=package["repository"] or "",
             authors=", ".join(package["authors"]),
-            texts=read_texts(Path(package["manifest_path"]).parent),
+            texts=read_texts(package["name"], Path(package["manifest_path"]).parent),
         )
         for label in sorted(used)
         if (package := packages[label])["id"] not in metadata["workspace_members"]

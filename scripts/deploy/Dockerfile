@@ -1,14 +1,17 @@
 # From the repository's root: docker build -f scripts/deploy/Dockerfile -t meridian .
 FROM rust:1.95-bookworm AS build
+# RocksDB's bindings are generated with libclang.
+RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --locked --profile dist --bin meridian && strip -o /meridian target/dist/meridian \
+    cargo build --locked --profile dist --bin meridian --features pgwire-server/rocksdb \
+    && strip -o /meridian target/dist/meridian \
     && python3 scripts/licenses.py /notices/licenses && cp LICENSE NOTICE /notices
 
 FROM debian:bookworm-slim
-# curl is for the health check, and the CA certificates are for backups to S3.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl \
+# curl is for the health check, the CA certificates are for backups to S3, and libstdc++ is for RocksDB.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl libstdc++6 \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 7432 meridian \
     && useradd --uid 7432 --gid 7432 --no-create-home --home-dir /var/lib/meridian meridian \

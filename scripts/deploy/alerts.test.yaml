@@ -93,6 +93,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_engine_files{instance="good"}', values: 3072+0x60}
+      - {series: 'meridian_engine_files{instance="bad"}', values: 3073+0x60}
+      - {series: 'meridian_engine_files{instance="unlimited"}', values: 20000+0x60}
+      - {series: 'meridian_engine_files_limit{instance="good"}', values: 4096+0x60}
+      - {series: 'meridian_engine_files_limit{instance="bad"}', values: 4096+0x60}
+      - {series: 'meridian_engine_files_limit{instance="unlimited"}', values: 0+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianEngineFilesNearLimit",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_raft_log_sync_seconds_bucket{instance="good",le="0.0512"}', values: 0+100x60}
       - {series: 'meridian_raft_log_sync_seconds_bucket{instance="bad",le="0.0512"}', values: 0+90x60}
       - {series: 'meridian_raft_log_sync_seconds_bucket{instance="good",le="0.2048"}', values: 0+100x60}

@@ -71,6 +71,15 @@ groups:
           summary: "{{ $labels.instance }}: A storage call hung in the last five minutes"
           runbook: docs/operations/runbook.md#diskstalled
 
+      # An engine without a limit reports 0.
+      - alert: MeridianEngineFilesNearLimit
+        expr: meridian_engine_files / (meridian_engine_files_limit > 0) > 0.75
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: The store has over 75% of the files that its engine can handle"
+          runbook: docs/operations/runbook.md#enginefilesnearlimit
+
       - alert: MeridianSlowLogSync
         expr: histogram_quantile(0.99, rate(meridian_raft_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m
