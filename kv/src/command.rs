@@ -35,7 +35,7 @@ pub struct Command {
     #[prost(message, optional, tag = "4")]
     pub stats_delta: Option<MvccStats>,
     /// What else happens.
-    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12, 16")]
     pub trigger: Option<Trigger>,
     /// Every write at or below it lies before this entry in the log.
     #[prost(message, optional, tag = "13")]
@@ -80,7 +80,7 @@ impl Command {
 /// A [`Command`] without its other fields.
 #[derive(Clone, PartialEq, prost::Message)]
 struct OnlyTrigger {
-    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Trigger", tags = "5, 6, 7, 8, 9, 10, 11, 12, 16")]
     trigger: Option<Trigger>,
 }
 
@@ -111,6 +111,9 @@ pub enum Trigger {
     /// All versions and intents of the range, which lie in this span, go.
     #[prost(message, tag = "12")]
     Clear(Span),
+    /// The range gets a bound on its versions' timestamps, or completes it. Requires cluster version 6.
+    #[prost(message, tag = "16")]
+    NewestWrite(NewestWriteChange),
 }
 
 /// The left range ends earlier, and a right one begins there.
@@ -147,6 +150,17 @@ pub struct GcThreshold {
     /// Inclusive: reads at or above it are answered.
     #[prost(message, required, tag = "1")]
     pub threshold: Timestamp,
+}
+
+/// A step towards a complete [`NewestWrite`](crate::api::NewestWrite).
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct NewestWriteChange {
+    /// The generation that must be the applied one. A merge brings versions that were neither read nor applied here.
+    #[prost(uint64, tag = "1")]
+    pub expected_generation: u64,
+    /// In the second step: the newest version that the range had at some time after the first.
+    #[prost(message, optional, tag = "2")]
+    pub found: Option<Timestamp>,
 }
 
 /// Every replica takes a snapshot at this entry: see [`crate::consistency`].

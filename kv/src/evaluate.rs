@@ -66,6 +66,8 @@ pub(crate) struct Input<'a> {
     pub history: &'a WriteHistory,
     /// The reader sees the entries of the log up to this one, and perhaps more.
     pub applied_index: u64,
+    /// For an export: if set, the reader has no intent in the range, and no version above this timestamp.
+    pub unchanged_since: Option<Timestamp>,
     pub settings: &'a Settings,
     /// This node's clock, read for this evaluation.
     pub now: Timestamp,

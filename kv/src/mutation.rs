@@ -148,6 +148,8 @@ clock::mutants! {
     LockAheadOfCommit = "lock-ahead-of-commit",
     /// An export ignores intents, even those of committed transactions.
     ExportSkipsIntents = "export-skips-intents",
+    /// Writes do not raise their range's newest write timestamp, so incremental backups skip them.
+    NewestWriteNotRaised = "newest-write-not-raised",
     /// An idle GLOBAL range stops closing timestamps, and hibernates.
     GlobalHibernates = "global-hibernates",
     /// A prepared transaction is aborted like any other whose coordinator is silent.

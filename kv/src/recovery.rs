@@ -149,6 +149,8 @@ pub async fn apply(
             ..state.descriptor
         };
         batch.append(skip_ids(plan, &*reader, &mut state, id_counters, now)?);
+        // The counters are written outside the log, and the rows of a lost entry may have been ingested already.
+        state.newest_write = None;
         state.write_all(replica_id, &mut batch);
         logs.push((wal.group(GroupId(range_id)), state.applied, replica_id));
     }

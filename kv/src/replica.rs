@@ -41,6 +41,7 @@ mod load_split;
 mod local;
 mod log_progress;
 mod merge;
+mod newest_write;
 mod propose;
 mod proposer;
 mod recover;
@@ -67,6 +68,7 @@ pub use events::{NoEvents, ReplicaEvents, RequestCounts};
 pub use group_commit::GroupCommit;
 pub use load::Served;
 pub use local::{first_range_state, local_range};
+pub(crate) use newest_write::NEWEST_WRITES;
 pub use proposer::{LocalProposer, Proposer};
 pub use state::{RangeState, ReplicaRecord};
 

@@ -1,6 +1,7 @@
 //! Get, Scan and Refresh.
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 
 use super::{Evaluation, Input, LaterCause, Refusal, ServedRead};
 use crate::api::*;
@@ -112,9 +113,20 @@ impl Evaluation<'_> {
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
 
-        let max_bytes = self.input.batch.header.max_bytes;
-        let page = mvcc::export(&self.overlay, (&scan.start, &scan.end), &self.read_at(), export, max_bytes)?;
-        let page = page.map_err(Refusal::Intents)?;
+        let read =
+            |max_bytes| mvcc::export(&self.overlay, (&scan.start, &scan.end), &self.read_at(), export, max_bytes);
+        let is_unchanged = self.input.unchanged_since.is_some_and(|timestamp| timestamp <= export.since);
+        let page = if is_unchanged && !export.includes_base && Shortcut::UnchangedRanges.is_taken() {
+            debug_assert!(
+                read(u64::MAX)?.is_ok_and(|page| page.count == 0),
+                "skipped_is_unchanged: range {} has changed since {}",
+                self.input.descriptor.range_id,
+                export.since
+            );
+            Exported { next: ExportPosition::before(scan.end.clone()), ..Exported::default() }
+        } else {
+            read(self.input.batch.header.max_bytes)?.map_err(Refusal::Intents)?
+        };
 
         // The next page does not look at the intent of a key that this one has begun.
         let end = if page.next.newest.is_some() { keys::next(&page.next.key) } else { page.next.key.clone() };

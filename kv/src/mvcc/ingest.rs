@@ -109,6 +109,11 @@ impl Ingested {
         Ok(existing)
     }
 
+    /// The timestamp of its versions; `None` if it writes intents.
+    pub(crate) fn version_timestamp(&self) -> Option<Timestamp> {
+        (!matches!(self.form, Some(Form::Intents(_)))).then_some(self.timestamp)
+    }
+
     /// The keys with their values, in order.
     pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         self.runs.iter().flat_map(Ingest::entries)

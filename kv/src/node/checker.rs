@@ -8,6 +8,9 @@
 //!
 //! Each range is due once an interval, at a time drawn when it is first led here, so that a cluster that starts does not check all it
 //! has at once. When a range was checked last is not kept over a restart.
+//!
+//! Checks reach every range, even a hibernating one. They therefore also give older ranges their
+//! [newest write](crate::api::NewestWrite).
 
 mod difference;
 
@@ -212,6 +215,9 @@ impl Shared {
         let verdict = judge(&range, &answers);
         if verdict.status == CheckStatus::Inconsistent {
             self.differs(held, &range, &verdict).await;
+        } else if let Err(error) = held.replica.complete_newest_write().await {
+            let range_id = range.range_id;
+            tracing::debug!(range_id, %error, "failed to find the range's newest write; the next check retries");
         }
         Ok(verdict)
     }

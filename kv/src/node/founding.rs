@@ -16,12 +16,14 @@ use bytes::Bytes;
 use clock::Timestamp;
 use prost::Message;
 
+use crate::api::NewestWrite;
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use crate::directory::{DATA_RANGE_ID, FIRST_RANGE_ID};
 use crate::engine::{Engine, EngineError, Overlay, WriteBatch};
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
 use crate::mvcc::{self, MvccStats, WriteMode, WriteOutcome};
+use crate::replica::NEWEST_WRITES;
 use crate::replica::admin::RANGE_ID_COUNTER;
 use crate::settings::Settings;
 use crate::settings::cluster::REPLICATION_FACTOR;
@@ -40,6 +42,9 @@ const FOUNDED_AT: Timestamp = Timestamp::new(1, 0);
 /// When the engine fails; then nothing was founded.
 pub(super) fn found(engine: &dyn Engine, identity: &StoreIdentity, settings: &Settings) -> Result<(), EngineError> {
     let ranges = first_ranges();
+    let newest_write = (settings.newest_version >= NEWEST_WRITES.since)
+        .then_some(NewestWrite { timestamp: FOUNDED_AT, is_complete: true });
+
     let mut batch = WriteBatch::new();
     identity.save(&mut batch);
     for range in &ranges {
@@ -53,7 +58,7 @@ pub(super) fn found(engine: &dyn Engine, identity: &StoreIdentity, settings: &Se
             }
         }
         batch.append(overlay.into_batch());
-        Store::seed(FOUNDER, range, stats, &mut batch);
+        Store::seed(FOUNDER, range, stats, newest_write, &mut batch);
     }
     engine.write(batch)?;
     engine.sync()

@@ -86,7 +86,7 @@ impl Shared {
 
     /// Has a frozen range merged if all its nodes are ready, and thaws it once it cannot be.
     pub(super) async fn finish_merge(&self, replica: &Replica) -> Result<(), KvError> {
-        let RangeState { descriptor, stats, gc_threshold, lease, .. } = replica.state();
+        let RangeState { descriptor, stats, gc_threshold, lease, newest_write, .. } = replica.state();
         let Some(freeze) = &descriptor.freeze else { return Ok(()) };
         let prepared = descriptor.replicas.iter().map(|copy| self.prepare_merge_on(copy.node_id, &descriptor));
         let commit = mutation::is(Mutant::MergeWithoutCatchUp) || futures::future::try_join_all(prepared).await.is_ok();
@@ -96,6 +96,7 @@ impl Shared {
             gc_threshold,
             locks: replica.export_locks(&[]),
             future_limit: lease.future_limit.map(|limit| limit.max(lease.start)),
+            newest_write,
         };
         let request = DecideMerge { key: freeze.left_start.clone(), right, commit };
         let response = self.send_one(RequestKind::DecideMerge(Box::new(request))).await?;

@@ -29,7 +29,7 @@ use raft_groups::{
 use super::freed::FreedSpan;
 use super::propose::ProposalOutcome;
 use super::state::RangeState;
-use super::{RangeView, Replica, merge};
+use super::{RangeView, Replica, merge, newest_write};
 use crate::api::{CarriedLocks, FrozenRange};
 use crate::command::{Check, Command, Condemn, DescriptorChange, Split, Trigger};
 use crate::descriptor::RangeDescriptor;
@@ -238,6 +238,7 @@ impl Replica {
             }
             _ => self.history.note(&command.batch, staged.state.applied_index()),
         }
+        newest_write::raise(&mut staged.state, &command);
         self.stage_effects(staged, &mut command);
         if let Some(delta) = &command.stats_delta {
             staged.state.stats.add(delta);
@@ -260,6 +261,7 @@ impl Replica {
             // First of all that follows: nothing may come between its entry and its snapshot.
             Some(Trigger::Check(check)) => staged.after.insert(0, After::Check(check)),
             Some(Trigger::Condemn(condemn)) => self.stage_condemn(staged, condemn),
+            Some(Trigger::NewestWrite(change)) => newest_write::apply_change(&mut staged.state, &change),
             Some(Trigger::Lease(_)) | None => {}
         }
         staged.after.extend(command.closed_timestamp.map(After::Close));
@@ -317,6 +319,7 @@ impl Replica {
                 lease: crate::lease::Lease { term: 0, future_limit, ..left.lease },
                 gc_threshold: left.gc_threshold,
                 stats: split.right_stats,
+                newest_write: left.newest_write,
             };
             let own = split.right.replica_on(self.node_id);
             if let Some(own) = own {
@@ -338,6 +341,7 @@ impl Replica {
         left.descriptor.end = right.descriptor.end.clone();
         left.descriptor.generation = left.descriptor.generation.max(right.descriptor.generation) + 1;
         left.stats.add(&right.stats);
+        left.newest_write = left.newest_write.zip(right.newest_write).map(|(left, right)| left.merged(right));
         left.gc_threshold = left.gc_threshold.max(right.gc_threshold);
         left.write_descriptor(self.replica_id, &mut staged.batch);
         left.write_gc_threshold(&mut staged.batch);
@@ -481,6 +485,7 @@ fn fits(range: &RangeDescriptor, trigger: Option<&Trigger>) -> bool {
         _ if merge::is_frozen(range) => false,
         Some(Trigger::Split(split)) => split.left.generation == range.generation + 1,
         Some(Trigger::Merge(right)) => merge::may_merge(range, &right.descriptor),
+        Some(Trigger::NewestWrite(change)) => change.expected_generation == range.generation,
         _ => true,
     }
 }

@@ -18,7 +18,6 @@ use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::propose::ProposalOutcome;
 use super::{RangeState, Replica};
 use crate::api::KvError;
 use crate::command::{Check, Command, Condemn, Trigger};
@@ -134,16 +133,12 @@ impl Replica {
         self.propose_trigger(Trigger::Condemn(Condemn { replicas, words })).await
     }
 
-    async fn propose_trigger(&self, trigger: Trigger) -> Result<(), KvError> {
+    pub(super) async fn propose_trigger(&self, trigger: Trigger) -> Result<(), KvError> {
         // It reads and writes no key that a request could: where it stands in the log is all that counts.
         let latches = self.concurrency.latch(Vec::new()).await;
         let held = self.lease_to_write(self.clock_now()?).await?;
         let command = Command { trigger: Some(trigger), ..Command::default() };
-        match self.propose(command, held, latches, Vec::new()).await? {
-            ProposalOutcome::Applied => Ok(()),
-            ProposalOutcome::Rejected => Err(self.not_leaseholder(0)),
-            ProposalOutcome::Unknown => Err(self.ambiguous("the outcome of the proposed consistency check is unknown")),
-        }
+        self.applied(self.propose(command, held, latches, Vec::new()).await?)
     }
 
     /// What this replica says of a check.

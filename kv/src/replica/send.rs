@@ -423,6 +423,7 @@ impl Replica {
             heartbeats: self.concurrency.heartbeats(),
             history: &self.history,
             applied_index,
+            unchanged_since: self.unchanged_since(batch, &*reader)?,
             settings: &self.settings,
             now,
             chosen: times.read,

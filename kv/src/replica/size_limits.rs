@@ -104,7 +104,8 @@ pub(super) fn check_command(command: &Command, encoded_bytes: usize) -> Result<(
             | Trigger::Check(_)
             | Trigger::Condemn(_)
             | Trigger::Merge(_)
-            | Trigger::Clear(_),
+            | Trigger::Clear(_)
+            | Trigger::NewestWrite(_),
         )
         | None => Ok(()),
     }

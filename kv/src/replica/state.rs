@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   \x01 i <range> d    ReplicaRecord: which replica this is, and its descriptor (not replicated: differs by replica)
-//!   \x01 i <range> a    AppliedRecord: position and membership of what was applied
+//!   \x01 i <range> a    AppliedRecord: position and membership of what was applied, and its newest write
 //!   \x01 i <range> l s g   lease, statistics, threshold
 //!   \x01 k <start> d    the descriptor, as the range replicates it
 //! ```
@@ -14,6 +14,7 @@ use clock::Timestamp;
 use prost::Message;
 use raft_groups::{AppliedState, LogPosition};
 
+use crate::api::NewestWrite;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
@@ -44,6 +45,8 @@ struct AppliedRecord {
     index: u64,
     #[prost(bytes = "bytes", tag = "5")]
     membership: Bytes,
+    #[prost(message, optional, tag = "6")]
+    newest_write: Option<NewestWrite>,
 }
 
 /// Everything applied of a range beside its data.
@@ -59,6 +62,8 @@ pub struct RangeState {
     pub gc_threshold: Timestamp,
     /// Statistics of the data.
     pub stats: MvccStats,
+    /// The bound on its versions' timestamps. Ranges from before cluster version 6 have none at first.
+    pub newest_write: Option<NewestWrite>,
 }
 
 impl RangeState {
@@ -76,6 +81,7 @@ impl RangeState {
             lease: get(reader, range_id, RangeLocal::Lease)?.unwrap_or_default(),
             gc_threshold: get(reader, range_id, RangeLocal::GcThreshold)?.unwrap_or_default(),
             stats: get(reader, range_id, RangeLocal::Stats)?.unwrap_or_default(),
+            newest_write: applied.newest_write,
         };
         Ok(Some((record, state)))
     }
@@ -106,7 +112,7 @@ impl RangeState {
         }
     }
 
-    /// What was applied, and the statistics.
+    /// What was applied, the newest write, and the statistics.
     pub fn write_applied(&self, batch: &mut WriteBatch) {
         let position = self.applied.last_applied.unwrap_or_default();
         let record = AppliedRecord {
@@ -115,6 +121,7 @@ impl RangeState {
             leader: position.leader,
             index: position.index,
             membership: self.applied.membership.clone(),
+            newest_write: self.newest_write,
         };
         put(batch, self.descriptor.range_id, RangeLocal::AppliedState, &record);
         put(batch, self.descriptor.range_id, RangeLocal::Stats, &self.stats);

@@ -19,6 +19,7 @@ use super::sending::Sending;
 use super::{Held, Lifecycle, Store, StoreParts};
 use super::{merge, snapshot};
 use crate::admission::{BatchQueue, NodeLoad};
+use crate::api::NewestWrite;
 use crate::consistency::CheckLimits;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, EngineWriter, WriteBatch};
@@ -177,13 +178,20 @@ impl Store {
         Steps { engine: parts.engine.clone(), tasks: parts.tasks.clone(), disk: parts.disk.clone() }
     }
 
-    /// Puts the state of a new range's first replica on a node into a batch, alike for every node that holds one. `stats` are
-    /// those of the rows that it begins with. To be written before [`Store::start`].
-    pub fn seed(node_id: u64, descriptor: &RangeDescriptor, stats: MvccStats, batch: &mut WriteBatch) {
+    /// Puts the state of a new range's first replica on a node into a batch, alike for every node that holds one. `stats` and
+    /// `newest_write` are those of the rows that it begins with. To be written before [`Store::start`].
+    pub fn seed(
+        node_id: u64,
+        descriptor: &RangeDescriptor,
+        stats: MvccStats,
+        newest_write: Option<NewestWrite>,
+        batch: &mut WriteBatch,
+    ) {
         let voters: Vec<_> =
             descriptor.replicas.iter().map(|replica| (replica.replica_id.into(), replica.node_id.into())).collect();
         let applied = initial_state(&voters);
-        let state = RangeState { descriptor: descriptor.clone(), applied, stats, ..RangeState::default() };
+        let state =
+            RangeState { descriptor: descriptor.clone(), applied, stats, newest_write, ..RangeState::default() };
         for replica in descriptor.replicas.iter().filter(|replica| replica.node_id == node_id) {
             state.write_all(replica.replica_id, batch);
         }

@@ -70,6 +70,7 @@ fn requests() {
             descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
             stats: MvccStats { key_count: I64, ..Default::default() }, gc_threshold: TIMESTAMP,
             locks: vec![CarriedLocks::default()], future_limit: Some(TIMESTAMP),
+            newest_write: Some(NewestWrite::default()),
         }
         TransferLease { key: blob(), target_node: U64 }
         Increment { key: blob(), by: I64 }

@@ -1,7 +1,7 @@
 //! Replicated commands, and the range state that they carry.
 
 use golden::samples::*;
-use kv::api::{FrozenRange, MvccStats, Span};
+use kv::api::{FrozenRange, MvccStats, NewestWrite, Span};
 use kv::command::*;
 use kv::descriptor::*;
 use kv::engine::{WriteBatch, WriteOp};
@@ -28,6 +28,7 @@ fn commands() {
             expected_generation: U64, descriptor: RangeDescriptor { range_id: U64, ..Default::default() },
         }
         GcThreshold { threshold: TIMESTAMP }
+        NewestWriteChange { expected_generation: U64, found: Some(TIMESTAMP) }
         Check { check_id: U64, keep_view: true }
         Condemn { replicas: vec![U64], words: text() }
         WriteOp { key: blob(), value: Some(blob()) }
@@ -37,7 +38,7 @@ fn commands() {
     let variants = golden::variants! { Trigger:
         Lease(LeaseChange::default()), Split(Split::default()), Descriptor(DescriptorChange::default()),
         GcThreshold(GcThreshold::default()), Check(Check::default()), Condemn(Condemn::default()),
-        Merge(FrozenRange::default()), Clear(Span::default()),
+        Merge(FrozenRange::default()), Clear(Span::default()), NewestWrite(NewestWriteChange::default()),
     };
     golden.oneof(|trigger| Command { trigger, ..Default::default() }, variants);
 }
@@ -65,6 +66,7 @@ fn ranges() {
             key_count: I64, key_bytes: I64, version_count: I64, value_bytes: I64, live_count: I64, live_bytes: I64,
             intent_count: I64, intent_bytes: I64,
         }
+        NewestWrite { timestamp: TIMESTAMP, is_complete: true }
     }
 
     golden.enumeration(golden::variants!(ReplicaRole: Voter, Learner, NonVoter));

@@ -1,4 +1,4 @@
-//! Switches for the fast paths, caches, batches and size thresholds from `txn` upward.
+//! Switches for the fast paths, caches, batches and size thresholds from `txn` upward, and for a few in `kv`.
 //!
 //! ```text
 //!   precondition proved? ─ no ─▶ plain path

@@ -278,6 +278,8 @@ shortcuts! {
     // Backups
     /// A backup divides an index into pages and files.
     BackupPages = "backup-pages",
+    /// An incremental backup does not read a range that has no newer write.
+    UnchangedRanges = "unchanged-ranges",
     /// A restore divides an index into pieces, and reads each in batches.
     RestoreBatches = "restore-batches",
 }

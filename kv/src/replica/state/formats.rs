@@ -10,6 +10,8 @@ fn replica_state() {
 
     golden::fields! { golden:
         ReplicaRecord { replica_id: U64, descriptor: RangeDescriptor { range_id: U64, ..Default::default() } }
-        AppliedRecord { any: true, term: U64, leader: U64, index: U64, membership: blob() }
+        AppliedRecord {
+            any: true, term: U64, leader: U64, index: U64, membership: blob(), newest_write: Some(NewestWrite::default()),
+        }
     }
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 
 use super::{
-    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, Prepared, PutRun, Refresh,
-    SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
+    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, NewestWrite, Prepared, PutRun,
+    Refresh, SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
 };
 use crate::descriptor::RangeDescriptor;
 
@@ -536,6 +536,9 @@ pub struct FrozenRange {
     /// Above every future timestamp that it has served or closed.
     #[prost(message, optional, tag = "5")]
     pub future_limit: Option<Timestamp>,
+    /// The bound on its versions' timestamps, if it has one.
+    #[prost(message, optional, tag = "6")]
+    pub newest_write: Option<NewestWrite>,
 }
 
 /// See [`RequestKind::TransferLease`].
