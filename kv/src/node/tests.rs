@@ -6,6 +6,7 @@ mod commits;
 mod cut_links;
 mod departure;
 mod directory;
+mod exports;
 mod follower_reads;
 mod founding;
 mod garbage;

@@ -54,6 +54,9 @@ impl Workload for Backups {
     async fn set_up(&self, database: &dyn Database) -> Result<(), Failure> {
         run_anywhere(database, &format!("{}; {}", state::DROP_TABLES, state::CREATE_TABLES)).await?;
         split(database, "accounts", state::ACCOUNTS / 2).await?;
+        // Nothing is written between these two keys, so incremental backups have a range to skip.
+        split(database, "accounts", state::ACCOUNTS * 2).await?;
+        split(database, "accounts", state::ACCOUNTS * 3).await?;
         self.ready_us.store(state::first_number(&run_anywhere(database, state::NOW_US).await?), Ordering::Relaxed);
         Ok(())
     }
