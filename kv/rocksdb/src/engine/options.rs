@@ -28,6 +28,9 @@ const TERMINATOR: [u8; 2] = [0x00, 0x01];
 /// Tables record this name. RocksDB ignores the filters of a table that has another, so a change to [`prefix_len`] needs a new one.
 const PREFIX_EXTRACTOR: &str = "meridian.versioned-key.1";
 
+/// RocksDB warns whenever it opens a file for ingestion, because the manifest does not have its ID and tail size yet.
+const HARMLESS_WARNINGS: [&str; 2] = ["Tail prefetch size", "opened without unique ID"];
+
 /// The length of the prefix that filters hold for a key, if it has one.
 pub(super) fn prefix_len(key: &[u8]) -> Option<usize> {
     key.windows(TERMINATOR.len()).position(|pair| pair == TERMINATOR).map(|at| at + TERMINATOR.len())
@@ -155,7 +158,9 @@ fn prefix_of(key: &[u8]) -> &[u8] {
 fn log(level: LogLevel, message: &str) {
     match level {
         LogLevel::Error | LogLevel::Fatal => tracing::error!(target: "rocksdb", "{message}"),
-        LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
+        LogLevel::Warn if !HARMLESS_WARNINGS.iter().any(|text| message.contains(text)) => {
+            tracing::warn!(target: "rocksdb", "{message}");
+        }
         _ => tracing::debug!(target: "rocksdb", "{message}"),
     }
 }
