@@ -101,7 +101,7 @@ impl Trial {
             0 => engine.sync().expect("syncs"),
             1 => {
                 engine.note_garbage(&self.key(), &self.key(), 64 << 20);
-                engine.compact_if_due().expect("compacts");
+                engine.compact_if_due(true).expect("compacts");
             }
             2 if self.random.chance(0.5) => self.clear(engine),
             3 | 4 => {

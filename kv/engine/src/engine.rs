@@ -52,11 +52,12 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
-    /// Sets off the compactions that are due although nothing is written. To be called now and then, while there is room on the disk.
+    /// Sets off the compactions that are due although nothing is written. To be called about once a second. Unless the disk
+    /// `has_room`, it starts only those that return space and that the engine survives if they run out of it.
     ///
     /// # Errors
     /// As [`Engine::write`].
-    fn compact_if_due(&self) -> Result<(), EngineError> {
+    fn compact_if_due(&self, _has_room: bool) -> Result<(), EngineError> {
         Ok(())
     }
 

@@ -399,7 +399,11 @@ impl Engine for FjallEngine {
         self.long_writers.load(Ordering::SeqCst) == 0 && self.trees.each().all(is_at_rest)
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        if !has_room {
+            return Ok(());
+        }
+
         self.reserve_blob_names()?;
         let is_idle = self.database.active_compactions() == 0 && self.sealed_memtables() == 0;
         // fjall looks for work only after a flush: what came in during the last compaction of a load would stay as it is.

@@ -233,8 +233,9 @@ impl Engine for RocksEngine {
         self.long_writers.load(Ordering::SeqCst) == 0 && !self.was_slow.load(Ordering::Relaxed)
     }
 
-    /// RocksDB starts its own compactions.
-    fn compact_if_due(&self) -> Result<(), EngineError> {
+    /// RocksDB starts its own compactions. Those of garbage run also on a full disk, which needs the space most.
+    fn compact_if_due(&self, _has_room: bool) -> Result<(), EngineError> {
+        self.reclaimer.tick();
         Ok(())
     }
 
@@ -244,8 +245,6 @@ impl Engine for RocksEngine {
 
     fn probe(&self) -> Result<(), EngineError> {
         self.note_slowdown();
-        // Also on a full disk, which needs the space most.
-        self.reclaimer.tick();
         self.database.probe()
     }
 

@@ -161,9 +161,11 @@ impl<E: Engine> Engine for BufferedEngine<E> {
     }
 
     /// Also lets go of the engine's snapshot, which would keep old files on a node where nothing is written.
-    fn compact_if_due(&self) -> Result<(), EngineError> {
-        self.flush(&mut self.fill.lock())?;
-        self.engine.compact_if_due()
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        if has_room {
+            self.flush(&mut self.fill.lock())?;
+        }
+        self.engine.compact_if_due(has_room)
     }
 
     fn sync(&self) -> Result<(), EngineError> {

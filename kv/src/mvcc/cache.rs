@@ -289,8 +289,8 @@ impl Engine for CachedEngine {
         self.engine.is_prompt()
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
-        self.engine.compact_if_due()
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        self.engine.compact_if_due(has_room)
     }
 
     fn sync(&self) -> Result<(), EngineError> {

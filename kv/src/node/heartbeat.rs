@@ -177,8 +177,8 @@ pub(super) async fn watch_disk(shared: Arc<Shared>) {
             Err(error) => tracing::warn!(%error, "failed to read the free disk space"),
         }
         // The store takes note of a failure by itself.
-        let (engine, is_full) = (shared.store.engine().clone(), shared.store.disk().is_full().is_some());
-        let tend = move || engine.probe().and_then(|()| if is_full { Ok(()) } else { engine.compact_if_due() });
+        let (engine, has_room) = (shared.store.engine().clone(), shared.store.disk().is_full().is_none());
+        let tend = move || engine.probe().and_then(|()| engine.compact_if_due(has_room));
         let _ = shared.tasks.blocking(tend).await;
         tokio::time::sleep(interval).await;
     }

@@ -59,8 +59,8 @@ impl Engine for MonitoredEngine {
         self.monitor.calls.track(Operation::EngineMaintenance, || self.inner.drop_tables(start, end))
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
-        self.monitor.calls.track(Operation::EngineMaintenance, || self.inner.compact_if_due())
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        self.monitor.calls.track(Operation::EngineMaintenance, || self.inner.compact_if_due(has_room))
     }
 
     fn sync(&self) -> Result<(), EngineError> {

@@ -109,8 +109,8 @@ impl Engine for WatchedEngine {
         self.engine.is_prompt()
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
-        self.watch("the storage engine did not begin a compaction", self.engine.compact_if_due())
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        self.watch("the storage engine did not begin a compaction", self.engine.compact_if_due(has_room))
     }
 
     fn sync(&self) -> Result<(), EngineError> {

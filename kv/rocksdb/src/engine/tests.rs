@@ -24,9 +24,10 @@ fn load(engine: &RocksEngine, table: u8) {
     engine.ingest(&batch.sorted()).unwrap();
 }
 
-/// Ticks until the files have shrunk.
+/// Ticks as on a full disk, until the files have shrunk.
 fn await_size(engine: &RocksEngine, bytes_max: u64) {
     for _ in 0..6_000 {
+        engine.compact_if_due(false).unwrap();
         engine.probe().unwrap();
         if engine.stats().disk_bytes <= bytes_max {
             return;

@@ -58,9 +58,9 @@ impl Engine for FaultyEngine {
         self.inner.drop_tables(start, end)
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
         self.delay.wait();
-        self.inner.compact_if_due()
+        self.inner.compact_if_due(has_room)
     }
 
     fn sync(&self) -> Result<(), EngineError> {

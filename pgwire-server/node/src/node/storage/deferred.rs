@@ -83,8 +83,8 @@ impl Engine for DeferredEngine {
         self.get().is_some_and(Engine::is_prompt)
     }
 
-    fn compact_if_due(&self) -> Result<(), EngineError> {
-        self.get().map_or(Ok(()), Engine::compact_if_due)
+    fn compact_if_due(&self, has_room: bool) -> Result<(), EngineError> {
+        self.get().map_or(Ok(()), |engine| engine.compact_if_due(has_room))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
