@@ -72,7 +72,7 @@ struct RocksEngine {
 
 impl RocksEngine {
     fn open(path: &Path, options: &EngineOptions, key: Option<&StoreKey>) -> Result<Self, EngineError> {
-        let database = Arc::new(Database::open(path, options, key)?);
+        let database = Arc::new(Database::open(path, options, key, |trial| SyncCount::open(trial).map(drop))?);
         let syncs = SyncCount::open(&database)?;
         database.mark_created().map_err(|error| database.io_error(&error))?;
 

@@ -13,7 +13,7 @@ use rocksdb::{
     CStrLike, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, Options, Range, WriteBatch, WriteOptions, properties,
 };
 
-use super::journal;
+use super::journal::{self, Cuts};
 use super::options::Tuning;
 use crate::encryption;
 
@@ -54,6 +54,13 @@ impl Family {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    ReadOnly,
+    ReadWrite,
+    Create,
+}
+
 pub(super) struct Database {
     pub rocksdb: DB,
     pub ingestion_options: Options,
@@ -66,32 +73,54 @@ pub(super) struct Database {
 }
 
 impl Database {
-    pub fn open(path: &Path, options: &EngineOptions, key: Option<&StoreKey>) -> Result<Self, EngineError> {
-        let files = path.join(ROCKSDB_DIRECTORY);
-        let is_new = prepare(path, key).map_err(|error| EngineError::unusable(path, error))?;
-
+    /// Recovers the store. If that would cut a file, `verify` first sees the outcome read-only, and can refuse the store unchanged.
+    pub fn open(
+        path: &Path,
+        options: &EngineOptions,
+        key: Option<&StoreKey>,
+        verify: impl FnOnce(&Database) -> Result<(), EngineError>,
+    ) -> Result<Self, EngineError> {
+        let (is_new, cuts) = prepare(path, key).map_err(|error| EngineError::unusable(path, error))?;
         let environment = key.map(encryption::environment).transpose()?;
         let tuning = Tuning::new(options, environment);
+
+        // This replays the journal a second time, which a start without damage is spared.
+        if !is_new && !cuts.is_empty() {
+            verify(&Database::recover(path, &tuning, Access::ReadOnly)?)?;
+        }
+        cuts.keep();
+        let database = Database::recover(path, &tuning, if is_new { Access::Create } else { Access::ReadWrite })?;
+
+        // Only now does this process hold RocksDB's lock.
+        files_with(&path.join(ROCKSDB_DIRECTORY), INGESTION_SUFFIX)
+            .and_then(|paths| paths.iter().try_for_each(fs::remove_file))
+            .map_err(|error| EngineError::unusable(path, error))?;
+        Ok(database)
+    }
+
+    fn recover(path: &Path, tuning: &Tuning, access: Access) -> Result<Self, EngineError> {
+        let files = path.join(ROCKSDB_DIRECTORY);
+        let is_new = access == Access::Create;
         let open = || {
+            let options = tuning.database(is_new)?;
             let families = [
                 ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, tuning.sync_count()),
                 ColumnFamilyDescriptor::new(Family::System.name(), tuning.system()?),
                 ColumnFamilyDescriptor::new(Family::Rows.name(), tuning.rows()?),
             ];
-            let rocksdb = DB::open_cf_descriptors(&tuning.database(is_new)?, &files, families)?;
+            let rocksdb = match access {
+                Access::ReadOnly => DB::open_cf_descriptors_read_only(&options, &files, families, false)?,
+                Access::ReadWrite | Access::Create => DB::open_cf_descriptors(&options, &files, families)?,
+            };
             Ok((rocksdb, tuning.ingestion()?))
         };
+
         let (rocksdb, ingestion_options) = open().map_err(|error: rocksdb::Error| {
             match error.kind() == ErrorKind::Corruption || (is_missing(&error) && !is_new) {
                 true => EngineError::damaged(path, error),
                 false => EngineError::unusable(path, error),
             }
         })?;
-
-        // Only now does this process hold RocksDB's lock.
-        files_with(&files, INGESTION_SUFFIX)
-            .and_then(|paths| paths.iter().try_for_each(fs::remove_file))
-            .map_err(|error| EngineError::unusable(path, error))?;
         Ok(Database { rocksdb, ingestion_options, path: path.to_owned(), is_new, damage: OnceLock::new() })
     }
 
@@ -178,8 +207,8 @@ fn is_missing(error: &rocksdb::Error) -> bool {
     ["does not exist", "No such file"].iter().any(|text| error.as_ref().contains(text))
 }
 
-/// Readies the directory for RocksDB. Returns whether the store has yet to be created.
-fn prepare(path: &Path, key: Option<&StoreKey>) -> io::Result<bool> {
+/// Readies the directory for RocksDB. Returns whether the store has yet to be created, and the repairs that can be undone.
+fn prepare(path: &Path, key: Option<&StoreKey>) -> io::Result<(bool, Cuts)> {
     let files = path.join(ROCKSDB_DIRECTORY);
     let is_new = !path.join(VERSION_FILE).try_exists()?;
     if is_new {
@@ -197,7 +226,7 @@ fn prepare(path: &Path, key: Option<&StoreKey>) -> io::Result<bool> {
     // It names the manifest. Without it, RocksDB reads no file.
     let current = files.join("CURRENT");
     if !current.try_exists()? {
-        return Ok(is_new);
+        return Ok((is_new, Cuts::default()));
     }
 
     // With the wrong key, or none, intact files would look damaged and be cut.
@@ -211,14 +240,15 @@ fn prepare(path: &Path, key: Option<&StoreKey>) -> io::Result<bool> {
         None => {}
     }
 
-    files_with(&files, journal::EXTENSION)?.iter().try_for_each(|path| journal::repair(path, key))?;
+    let mut cuts = Cuts::default();
+    files_with(&files, journal::EXTENSION)?.iter().try_for_each(|path| cuts.repair_journal(path, key))?;
     for entry in fs::read_dir(&files)? {
         let entry = entry?;
         if entry.file_name().as_encoded_bytes().starts_with(b"MANIFEST-") {
-            journal::repair_manifest(&entry.path(), key)?;
+            cuts.repair_manifest(&entry.path(), key)?;
         }
     }
-    Ok(is_new)
+    Ok((is_new, cuts))
 }
 
 fn files_with(directory: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {

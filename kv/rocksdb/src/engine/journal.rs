@@ -6,13 +6,14 @@
 //!   without earlier ones (`prefix_survives`).
 //! - In an encrypted file, zeros decrypt to noise. Its reader loops for ever on a header that happens to have a recyclable type.
 //!
-//! If the cut takes synced writes, the [sync count](super::sync_count) refuses the store. The manifest has the same format, and gets
-//! the same repair for an unsynced end that is all zeros.
+//! If the cut takes synced writes, the [sync count](super::sync_count) refuses the store, and the cut is undone. The manifest has
+//! the same format, and gets the same repair for an unsynced end that is all zeros.
 #![allow(clippy::disallowed_methods, reason = "RocksDB's own files, which are behind the engine's interface")]
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use kv_encryption::{HEADER_BYTES, StoreKey};
 
@@ -29,26 +30,75 @@ const RECORD_HEADER_BYTES: usize = 7;
 /// RocksDB stores a CRC-32C rotated, and with this added.
 const CHECKSUM_MASK: u32 = 0xa282_ead8;
 
-/// Cuts a journal after its last intact record.
-pub(super) fn repair(path: &Path, key: Option<&StoreKey>) -> io::Result<()> {
-    let file = File::options().read(true).write(true).open(path)?;
-    find_damage(&file, key)?.map_or(Ok(()), |offset| cut(&file, offset))
+/// The ends that were cut off a store's files. Unless the cuts are kept, dropping this puts them back.
+#[derive(Default)]
+pub(super) struct Cuts {
+    tails: Vec<Tail>,
 }
 
-/// Cuts a manifest whose last write never reached the disk. Other damage is left for RocksDB to report.
-pub(super) fn repair_manifest(path: &Path, key: Option<&StoreKey>) -> io::Result<()> {
-    let mut file = File::options().read(true).write(true).open(path)?;
-    let Some(offset) = find_damage(&file, key)? else { return Ok(()) };
-
-    let mut rest = Vec::new();
-    file.seek(SeekFrom::Start(offset))?;
-    file.read_to_end(&mut rest)?;
-    if rest.iter().all(|byte| *byte == 0) { cut(&file, offset) } else { Ok(()) }
+/// The bytes of a file from its first damaged record on.
+struct Tail {
+    path: PathBuf,
+    offset: u64,
+    bytes: Vec<u8>,
 }
 
-fn cut(file: &File, offset: u64) -> io::Result<()> {
-    file.set_len(offset)?;
-    file.sync_all()
+impl Cuts {
+    /// Cuts a journal after its last intact record.
+    pub fn repair_journal(&mut self, path: &Path, key: Option<&StoreKey>) -> io::Result<()> {
+        Tail::of(path, key)?.map_or(Ok(()), |tail| self.cut(tail))
+    }
+
+    /// Cuts a manifest whose last write never reached the disk. Other damage is left for RocksDB to report.
+    pub fn repair_manifest(&mut self, path: &Path, key: Option<&StoreKey>) -> io::Result<()> {
+        let unwritten = Tail::of(path, key)?.filter(|tail| tail.bytes.iter().all(|byte| *byte == 0));
+        unwritten.map_or(Ok(()), |tail| self.cut(tail))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.tails.is_empty()
+    }
+
+    /// Makes the cuts final. REQUIRES: RocksDB has not opened the files for writing yet.
+    pub fn keep(mut self) {
+        self.tails.clear();
+    }
+
+    fn cut(&mut self, tail: Tail) -> io::Result<()> {
+        let file = File::options().write(true).open(&tail.path)?;
+        file.set_len(tail.offset)?;
+        self.tails.push(tail);
+        file.sync_all()
+    }
+}
+
+impl Drop for Cuts {
+    fn drop(&mut self) {
+        for tail in &self.tails {
+            if let Err(error) = tail.restore() {
+                tracing::error!(path = %tail.path.display(), %error, "failed to restore the damaged end of a file");
+            }
+        }
+    }
+}
+
+impl Tail {
+    /// `None` if the file is intact.
+    fn of(path: &Path, key: Option<&StoreKey>) -> io::Result<Option<Tail>> {
+        let mut file = File::open(path)?;
+        let Some(offset) = find_damage(&file, key)? else { return Ok(None) };
+
+        let mut bytes = Vec::new();
+        file.seek(SeekFrom::Start(offset))?;
+        file.read_to_end(&mut bytes)?;
+        Ok(Some(Tail { path: path.to_owned(), offset, bytes }))
+    }
+
+    fn restore(&self) -> io::Result<()> {
+        let file = File::options().write(true).open(&self.path)?;
+        file.write_all_at(&self.bytes, self.offset)?;
+        file.sync_all()
+    }
 }
 
 /// The offset of the first record that is incomplete or fails its checksum.

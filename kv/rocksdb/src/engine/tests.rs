@@ -147,6 +147,44 @@ fn recovery_stops_at_a_hole_that_ends_where_a_record_begins() {
 }
 
 #[test]
+fn a_store_that_is_refused_for_a_damaged_journal_is_unchanged() {
+    for store_key in [None, Some(StoreKey::generate())] {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || RocksEngine::open(directory.path(), &EngineOptions::default(), store_key.as_ref());
+        let files = || {
+            let entries = directory.path().join(kv_engine::ROCKSDB_DIRECTORY).read_dir().unwrap();
+            let paths = entries.map(|entry| entry.unwrap().path());
+            std::collections::BTreeMap::from_iter(paths.map(|path| (path.clone(), std::fs::read(path).unwrap())))
+        };
+        let flip_bit = || {
+            let journal = journal_of(directory.path());
+            let mut bytes = std::fs::read(&journal).unwrap();
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+            std::fs::write(journal, bytes).unwrap();
+        };
+
+        let engine = open().unwrap();
+        for row in 0..100 {
+            let mut batch = WriteBatch::new();
+            batch.put(key(1, row), vec![7; 1 << 10]);
+            engine.write(batch).unwrap();
+        }
+        engine.sync().unwrap();
+        drop(engine);
+
+        flip_bit();
+        let damaged = files();
+        let error = open().err().unwrap();
+        assert!(format!("{error:?}").contains("is damaged"), "{error:?}");
+        assert!(files() == damaged, "the refusal has changed the files");
+
+        flip_bit();
+        assert_eq!(collect(&*open().unwrap().snapshot(), b"", b"", false).len(), 100);
+    }
+}
+
+#[test]
 fn the_large_values_of_a_run_go_to_blob_files() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open_in(directory.path());
