@@ -431,7 +431,7 @@ impl Replica {
             }
             After::Check(check) => self.check_applied(&check),
             After::Close(timestamp) => self.advance_closed(timestamp),
-            After::Freed(freed) => self.engine.note_garbage(&freed.start, &freed.end, freed.bytes),
+            After::Freed(freed) => freed.report_to(&*self.engine),
             After::Condemn(words) => self.events.condemned(self.range_id, &words),
         }
     }

@@ -65,6 +65,10 @@ shortcuts! {
     /// A bulk load, a backfill or a restore sends its entries in batches.
     IngestBatches = "ingest-batches",
 
+    // Storage
+    /// A span with much garbage is compacted, to return its disk space.
+    SpaceReclamation = "space-reclamation",
+
     // The catalog cache
     /// A node reads only the objects that have changed since its version.
     CatalogChangeLog = "catalog-change-log",

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, properties};
+use shortcuts::Shortcut;
 
 use super::database::{Database, Family};
 use super::options::{LEVELS, TABLE_BYTES};
@@ -71,7 +72,8 @@ impl Reclaimer {
         let mut reports = self.reports.lock();
         let Some((waiting, quiet)) = reports.ticks else { return };
 
-        let is_due = quiet >= QUIET_TICKS || waiting >= WAITING_TICKS_MAX;
+        let waiting_max = Shortcut::SpaceReclamation.select(WAITING_TICKS_MAX, WAITING_TICKS_MAX, QUIET_TICKS);
+        let is_due = quiet >= QUIET_TICKS || waiting >= waiting_max;
         reports.ticks = (!is_due).then_some((waiting + 1, quiet + 1));
         if let Some((wake, _)) = self.worker.as_ref().filter(|_| is_due) {
             // If the channel is full, the worker will run again anyway.
@@ -127,7 +129,8 @@ fn reclaim(database: &Database, reports: &Mutex<Reports>) {
     }
 
     for (start, garbage) in joined {
-        if garbage.bytes * REWRITTEN_PER_FREED_BYTE < rewritten_bytes(database, size(&start, &garbage.end)) {
+        let pays = garbage.bytes * REWRITTEN_PER_FREED_BYTE >= rewritten_bytes(database, size(&start, &garbage.end));
+        if !Shortcut::SpaceReclamation.is_taken_if(pays) {
             reports.lock().add(start, garbage);
             continue;
         }
