@@ -1,6 +1,7 @@
 //! Requests to a range, and their responses.
 
 use clock::Timestamp;
+use golden::Golden;
 use golden::samples::*;
 use kv::api::*;
 use kv::descriptor::RangeDescriptor;
@@ -61,6 +62,12 @@ fn requests() {
             txn: TxnId { high: U64, ..Default::default() }, span: Span { start: blob(), ..Default::default() },
             kept: LockStrength::KeyShare.into(),
         }
+    }
+    range_requests(&mut golden);
+}
+
+fn range_requests(golden: &mut Golden) {
+    golden::fields! { golden:
         ClearSpan { span: Span { start: blob(), ..Default::default() }, unused_since: TIMESTAMP }
         CollectGarbage { key: blob(), threshold: TIMESTAMP }
         SplitRange { key: blob(), is_sticky: true }

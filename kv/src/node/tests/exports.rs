@@ -357,3 +357,25 @@ fn a_range_whose_statistics_miss_an_intent_gets_no_complete_bound() {
         assert_eq!(bound(&cluster, 1).map(|bound| bound.is_complete), Some(false));
     });
 }
+
+#[test]
+fn a_range_that_merges_with_an_older_one_is_read() {
+    simulate(1111, async {
+        let mut cluster = Cluster::new(1111);
+        cluster.settings.newest_version = ClusterVersion(5);
+        cluster.settings.merge_after_ms = 2_000;
+        let mut cluster = start(cluster, 3).await;
+        let before = fill_two_ranges(&cluster).await;
+        cluster.put(1, "y", "new").await.expect("written");
+        upgrade(&mut cluster).await;
+
+        cluster.node(1).admin().check_replicas(Span { start: row("a"), end: row("b") }).await.expect("checked");
+        assert_eq!(changes_since(&cluster, before).await, changes("y", 1));
+        assert!(bound(&cluster, 1).is_some_and(|bound| bound.is_complete && bound.timestamp <= before));
+
+        cluster.node(1).admin().unsplit(all_rows()).await.expect("unsplit");
+        pass(60).await;
+        assert_eq!(cluster.ranges().await.len(), 1);
+        assert_eq!(changes_since(&cluster, before).await, changes("y", 1));
+    });
+}
