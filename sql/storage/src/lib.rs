@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A value names its columns and says how long each is, so that a codec reads rows written before a column was added (its default
-//! stands in) and skips columns dropped since. NULL is written; only a column that the row has never heard of is absent.
+//! stands in) and skips columns dropped since. NULL is written. A column is absent only if it is newer than the row, or
+//! [out of line](out_of_line).
 //!
 //! Invariants: `row_round_trip` (decoding gives what was encoded, display scales included); `key_order` (bytes order as [`sql_types::compare`]
 //! does, per column direction).
@@ -22,7 +23,7 @@ pub use key::{
     ordered_term, terms_of,
 };
 pub use value::{Decimal, Encoded, RawValue, RowCodec, StoredColumn, StoredValue};
-pub use value::{integer_datum, pack, pack_portable, unpack, unpack_into};
+pub use value::{integer_datum, out_of_line, pack, pack_portable, unpack, unpack_into};
 
 #[cfg(test)]
 mod tests;

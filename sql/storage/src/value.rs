@@ -17,6 +17,7 @@
 //! A `character(n)` is stored without its padding, which decoding restores. A `bpchar` without a length keeps its blanks.
 
 mod decimal;
+pub mod out_of_line;
 mod raw;
 mod user;
 
@@ -90,6 +91,11 @@ impl RowCodec {
     /// Its columns in ascending order of ID, each with its place in a row.
     pub fn columns(&self) -> impl Iterator<Item = &(StoredColumn, usize)> {
         self.columns.iter()
+    }
+
+    /// Whether it decodes the column with this ID.
+    pub fn has_column(&self, id: u32) -> bool {
+        self.columns.binary_search_by_key(&id, |(column, _)| column.id).is_ok()
     }
 
     /// The bytes of a row, as every release can read them.
@@ -197,9 +203,10 @@ impl RowCodec {
 #[inline]
 fn find<'c>(
     columns: impl Iterator<Item = &'c (StoredColumn, usize)>,
-    mut input: &[u8],
+    row: &[u8],
     mut take: impl FnMut(&StoredColumn, usize, Option<u64>, &mut &[u8]) -> Result<(), SqlError>,
 ) -> Result<(), SqlError> {
+    let mut input = row;
     // The column that the input has come to, and its kind while its payload is not taken.
     let (mut id, mut pending) = (0_u64, None);
     for (column, place) in columns {
@@ -211,7 +218,11 @@ fn find<'c>(
             let header = take_varint(&mut input)?;
             (id, pending) = (id.saturating_add(header >> 3), Some(header & 7));
         }
-        take(column, *place, pending.take_if(|_| id == u64::from(column.id)), &mut input)?;
+        let kind = pending.take_if(|_| id == u64::from(column.id));
+        if kind.is_none() && out_of_line::has_references(row) {
+            out_of_line::check_not_missing(row, column.id)?;
+        }
+        take(column, *place, kind, &mut input)?;
     }
     Ok(())
 }
