@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use sql_catalog::Descriptor;
+use sql_catalog::{Descriptor, IndexKeys};
 use sql_error::SqlError;
 use txn::{Database, Timestamp};
 
@@ -80,7 +80,7 @@ pub(crate) fn since_max(manifest: &Manifest) -> Timestamp {
     if manifest.parent.is_none() { manifest.end } else { manifest.start }
 }
 
-/// The indexes of a table that were public at some covered time.
+/// The indexes of a table that were public at some covered time, and their large values.
 fn index_spans(object: &ObjectHistory, manifest: &Manifest, parent: Option<&Manifest>) -> Vec<IndexSpan> {
     let mut spans = BTreeMap::new();
     let mut until = manifest.end;
@@ -90,7 +90,8 @@ fn index_spans(object: &ObjectHistory, manifest: &Manifest, parent: Option<&Mani
             && table.kind().has_storage()
             && since <= until
         {
-            for index_id in table.all_indexes().map(|index| index.index_id) {
+            for index_id in table.all_indexes().flat_map(|index| IndexKeys::all_of(table.id, index)).map(IndexKeys::id)
+            {
                 let is_primary = index_id == table.primary.index_id;
                 let new = IndexSpan { table_id: table.id, index_id, is_primary, until, ..IndexSpan::default() };
                 spans.entry(index_id).or_insert(new).since = since;

@@ -58,6 +58,7 @@ pub struct Rows {
     /// The estimated size of its buffers, and of the batch that its caller collects.
     buffer_bytes: u64,
     activity: Activity,
+    takes_turns: bool,
     /// Taken by the first read.
     permit: Option<Permit>,
 }
@@ -89,6 +90,7 @@ impl Rows {
             decided: Vec::new(),
             buffer_bytes,
             activity: Activity::Load,
+            takes_turns: true,
             permit: None,
         }
     }
@@ -98,12 +100,17 @@ impl Rows {
         Rows { activity: Activity::Rebuild(job.0), ..Rows::new(store, piece) }
     }
 
+    /// A reader that is used alongside another one, and shares its turn.
+    pub fn beside(store: Store, piece: Piece) -> Rows {
+        Rows { takes_turns: false, ..Rows::new(store, piece) }
+    }
+
     /// The next rows, with their original keys; `None` at the end.
     ///
     /// # Errors
     /// XX001 for a damaged or missing file; those of the destination. The reader cannot be used afterwards.
     pub async fn next(&mut self) -> Result<Option<BulkBatch>, SqlError> {
-        if self.permit.is_none() && !self.cursors.is_empty() {
+        if self.takes_turns && self.permit.is_none() && !self.cursors.is_empty() {
             self.permit = Some(self.store.admit(self.activity, self.buffer_bytes).await);
         }
 

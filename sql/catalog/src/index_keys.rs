@@ -9,9 +9,26 @@
 //! spread them. Plans work out keys and spans as if there were no buckets; the bucket is put in where a key is read or written. Equal
 //! values have equal bytes and so one bucket: a unique key is still one key.
 //!
+//! The large values of a primary index lie in a span of their own, under the same buckets and columns as their rows.
+//!
 //! Source: CockroachDB's hash-sharded indexes.
 
+use bytes::Bytes;
+
 use super::IndexDescriptor;
+
+/// No index has an ID with this bit, so it can name the span of an index's large values.
+const LARGE_VALUES_BIT: u32 = 1 << 31;
+
+/// The ID in the keys of a primary index's large values.
+pub fn large_values_id(index_id: u32) -> u32 {
+    index_id | LARGE_VALUES_BIT
+}
+
+/// The index to which the keys with this ID belong: its entries, or its large values.
+pub fn owning_index_id(id: u64) -> u64 {
+    id & !u64::from(LARGE_VALUES_BIT)
+}
 
 /// The keys of one index.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +42,27 @@ impl IndexKeys {
     /// Those of an index of the table.
     pub fn of(table_id: u32, index: &IndexDescriptor) -> Self {
         IndexKeys { table_id, index_id: index.index_id, bucket_count: index.bucket_count }
+    }
+
+    /// Those of an index's large values, if it may have any.
+    pub fn of_large_values(table_id: u32, index: &IndexDescriptor) -> Option<Self> {
+        let keys = IndexKeys { index_id: large_values_id(index.index_id), ..IndexKeys::of(table_id, index) };
+        index.has_large_value_span.then_some(keys)
+    }
+
+    /// Those of an index's entries, and then those of its large values.
+    pub fn all_of(table_id: u32, index: &IndexDescriptor) -> impl Iterator<Item = Self> + use<> {
+        std::iter::once(IndexKeys::of(table_id, index)).chain(IndexKeys::of_large_values(table_id, index))
+    }
+
+    /// The ID that follows the table's in them.
+    pub fn id(self) -> u32 {
+        self.index_id
+    }
+
+    /// Their span, `[start, end)`.
+    pub fn span(self) -> (Bytes, Bytes) {
+        crate::index_span(self.table_id, self.index_id)
     }
 
     /// What all of them begin with.

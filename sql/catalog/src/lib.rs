@@ -121,7 +121,7 @@ pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};
-pub use index_keys::IndexKeys;
+pub use index_keys::{IndexKeys, large_values_id, owning_index_id};
 pub use key_comparison::{KeyComparison, KeySide};
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key, version_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};

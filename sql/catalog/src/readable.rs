@@ -8,6 +8,7 @@ use sql_context::SessionBase;
 use sql_storage::KeyColumn;
 use sql_types::{Datum, PgType, TypeSettings, to_text};
 
+use super::owning_index_id;
 use super::{Catalog, EnabledRoles, IndexDescriptor, Table, keys};
 
 /// Characters of a value that an error shows.
@@ -85,7 +86,7 @@ pub fn readable_key(catalog: &Catalog, key: &[u8]) -> String {
 pub fn index_of_key<'a>(catalog: &'a Catalog, key: &[u8]) -> Option<(&'a Table, &'a IndexDescriptor)> {
     let (table, index, _) = kv_types::keys::decode_index_prefix(key)?;
     let table = find(catalog, table)?;
-    Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == index)?))
+    Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == owning_index_id(index))?))
 }
 
 /// The end of a range: empty is the end of the keyspace.
@@ -99,7 +100,7 @@ fn key_in_words(catalog: &Catalog, key: &[u8]) -> (String, Option<String>) {
     }
     let found = kv_types::keys::decode_index_prefix(key).and_then(|(table, index, rest)| {
         let table = find(catalog, table)?;
-        Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == index)?, rest))
+        Some((table, table.all_indexes().find(|known| u64::from(known.index_id) == owning_index_id(index))?, rest))
     });
     let Some((table, index, mut rest)) = found else { return (format!("key {}", readable_key(catalog, key)), None) };
     take_bucket(index, &mut rest);
@@ -168,7 +169,8 @@ fn table_name(catalog: &Catalog, table: u64) -> String {
 fn readable_entry(catalog: &Catalog, table_id: u64, index_id: u64, mut rest: &[u8]) -> String {
     let mut out = format!("/Table/{}", table_name(catalog, table_id));
     let table = find(catalog, table_id);
-    let index = table.and_then(|table| table.all_indexes().find(|index| u64::from(index.index_id) == index_id));
+    let owner = owning_index_id(index_id);
+    let index = table.and_then(|table| table.all_indexes().find(|index| u64::from(index.index_id) == owner));
     let (Some(table), Some(index)) = (table, index) else {
         out += &format!("/{index_id}");
         if !rest.is_empty() {
@@ -177,6 +179,9 @@ fn readable_entry(catalog: &Catalog, table_id: u64, index_id: u64, mut rest: &[u
         return out;
     };
     out += &format!("/{}", index.name);
+    if owner != index_id {
+        out += "/LargeValues";
+    }
     if let Some(bucket) = take_bucket(index, &mut rest) {
         out += &format!("/#{bucket}");
     }

@@ -147,6 +147,11 @@ impl Table {
         index_span(self.descriptor.id, index.index_id)
     }
 
+    /// The spans of an index's entries and of its large values.
+    pub fn stored_spans(&self, index: &IndexDescriptor) -> impl Iterator<Item = (Bytes, Bytes)> + use<> {
+        IndexKeys::all_of(self.descriptor.id, index).map(IndexKeys::span)
+    }
+
     /// The span of everything the table has, `[start, end)`.
     pub fn span(&self) -> (Bytes, Bytes) {
         let id = u64::from(self.descriptor.id);

@@ -4,9 +4,12 @@
 //!   each row    ─▶ readable? under its own key? NOT NULL and CHECK? ─▶ its entry in each index: there, and its own?
 //!               ─▶ what it refers to: there? a row that it excludes: not there?
 //!   each entry  ─▶ its row: there, and of these values?
+//!   each large value ─▶ intact? its row: there, and refers to it?
 //! ```
 //!
 //! It answers a row for each thing that is wrong, and none for a table that is sound. It holds a page at a time.
+
+mod large_values;
 
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, KeyFormatter, Table};
 use sql_context::Row;
 use sql_context::cpu::TimeSlice;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, ScanRequest};
 
@@ -25,6 +28,7 @@ use crate::dml::exclusion::ExclusionCheck;
 use crate::dml::foreign_key::ForeignKey;
 use crate::dml::partition_key::PartitionConstraint;
 use crate::dml::rules::Rules;
+use crate::large_values::{PageLoader, ValueLoader};
 use crate::regional::Duplicates;
 
 /// How much is read at a time.
@@ -44,6 +48,7 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
     let mut check = Check { running, table, rules, partition, problems: Vec::new(), slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let mut requested_bytes = 0;
+        let mut large_values = PageLoader::default();
         let (start, end) = table.index_span(index);
         if index.is_invalid {
             check.report("invalid_index", &start, format!("index \"{}\" needs REINDEX", index.name));
@@ -53,8 +58,9 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
         let mut request = ScanRequest { max_rows: PAGE_ROWS, ..ScanRequest::over(start, end) };
         loop {
             request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut requested_bytes);
-            let page = running.transaction.scan(&request).await?;
+            let mut page = running.transaction.scan(&large_values.limit(request.clone())).await?;
             if index.index_id == table.primary.index_id {
+                check.load_values(&mut large_values, &request, &mut page).await?;
                 check.rows(&page.rows).await?;
             } else {
                 check.entries(index, &page.rows).await?;
@@ -68,6 +74,7 @@ pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Ro
         }
         check.regions(index).await?;
     }
+    check.stored_values().await?;
     Ok(check.problems)
 }
 
@@ -108,7 +115,7 @@ impl Check<'_> {
             let other = entry.map(|entry| row_key_of_entry(table, &entry));
             if let Some(other) = other
                 && let Some(twin) = self.running.transaction.get(other.clone(), LockStrength::None).await?
-                && self.has_entry(index, &twin, &key).await
+                && self.has_entry(index, KeyValue { key: other.clone(), value: twin }, &key).await?
             {
                 let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
                 self.report("unique_violation", row, detail);
@@ -160,7 +167,10 @@ impl Check<'_> {
 
     /// Checks a row by itself; its values, if they are a row of this key.
     async fn row(&mut self, found: &KeyValue) -> Option<Row> {
-        let decoded = self.decode(&found.value).await.and_then(|row| Ok((row_key(self.table, &row)?, row)));
+        let decoded = self
+            .complete(decode_row(self.table, &found.value))
+            .await
+            .and_then(|row| Ok((row_key(self.table, &row)?, row)));
         match decoded {
             Err(error) => self.report("unreadable_row", &found.key, error.message.clone()),
             Ok((key, _)) if key != found.key => {
@@ -182,9 +192,9 @@ impl Check<'_> {
         while at < keys.len() {
             for row in self.running.transaction.get_within(&keys[at..], GetOptions::default(), PAGE_BYTES).await? {
                 self.slice.give_way().await;
-                let problem = match &row {
+                let problem = match row.map(|value| KeyValue { key: keys[at].clone(), value }) {
                     None => Some("does not exist"),
-                    Some(row) => (!self.has_entry(index, row, &page[at].key).await).then_some("has other values"),
+                    Some(row) => (!self.has_entry(index, row, &page[at].key).await?).then_some("has other values"),
                 };
                 if let Some(why) = problem {
                     self.report("dangling_index_entry", &page[at].key, format!("{} {why}", self.named(&keys[at])));
@@ -196,13 +206,18 @@ impl Check<'_> {
     }
 
     /// Whether a stored row can be read, and should have an entry at this key.
-    async fn has_entry(&self, index: &IndexDescriptor, row: &[u8], key: &Bytes) -> bool {
-        let entries = self.decode(row).await.and_then(|row| index_entries(self.table, index, &row));
-        entries.is_ok_and(|mut entries| entries.any(|entry| entry.key == *key))
+    async fn has_entry(&self, index: &IndexDescriptor, stored: KeyValue, key: &Bytes) -> Result<bool, SqlError> {
+        let row = match ValueLoader::new(&self.running.transaction).decode_indexed(self.table, stored).await {
+            Err(error) if error.code == code::DATA_CORRUPTED => return Ok(false),
+            row => row?,
+        };
+        let entries = self.complete(Ok(row)).await.and_then(|row| index_entries(self.table, index, &row));
+        Ok(entries.is_ok_and(|mut entries| entries.any(|entry| entry.key == *key)))
     }
 
-    async fn decode(&self, value: &[u8]) -> Result<Row, SqlError> {
-        let mut row = decode_row(self.table, value)?;
+    /// Adds the virtual columns.
+    async fn complete(&self, row: Result<Row, SqlError>) -> Result<Row, SqlError> {
+        let mut row = row?;
         self.rules.compute_virtual(self.running, &mut row).await.map(|()| row)
     }
 

@@ -6,7 +6,7 @@
 //!   inverted \x04 table index  the column's place, a term, key columns ─▶ the same
 //! ```
 //!
-//! A row's value holds every column, those of the key included, so that nothing has to be read back from a key. An entry of a
+//! A row's value holds every column that is not [out of line](crate::large_values), those of the key included, so that nothing has to be read back from a key. An entry of a
 //! unique index lacks the key columns unless one of its own columns is a distinct NULL, or it is deferrable. An entry's value is the tail of the row's key, so that
 //! the row is found without decoding anything. A hash-sharded index has a bucket before its columns: see [`sql_catalog::IndexKeys`].
 //!
@@ -362,7 +362,7 @@ pub(crate) fn row_value(table: &Table, row: &[Datum]) -> Bytes {
     Bytes::from(table.codec.encode(row))
 }
 
-/// Reads a row's value: a datum for each of the table's columns.
+/// Reads a row's value: a datum for each of the table's columns. REQUIRES: its [large values](crate::large_values) are loaded.
 pub fn decode_row(table: &Table, value: &[u8]) -> Result<Vec<Datum>, SqlError> {
     table.codec.decode(value)
 }

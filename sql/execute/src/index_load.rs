@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
-use sql_catalog::{IndexDescriptor, staged};
+use sql_catalog::{IndexDescriptor, Table, staged};
 use sql_error::SqlError;
 use txn::{BulkBatch, GetOptions, ReadKind, Transaction};
 
@@ -42,6 +42,11 @@ impl IndexLoad {
         let sort = running.external_sort(SORT_BYTES / among);
         let unrecorded = Some((table_id, index.index_id));
         IndexLoad { is_unique: index.has_unique_keys(), unrecorded, sort, greatest: greatest.to_vec() }
+    }
+
+    /// For the large values of a primary index. They are recorded under its ID, and are cleared with it.
+    pub fn of_large_values(running: &Running, table: &Table) -> Self {
+        IndexLoad { is_unique: false, ..IndexLoad::new(running, table.id, &table.primary, 1, &[]) }
     }
 
     /// Adds an entry. A duplicate may be of any earlier one.

@@ -27,6 +27,7 @@ mod index_backfill;
 mod index_load;
 mod index_scan;
 mod kept_rows;
+pub mod large_values;
 pub mod mutation;
 pub mod outbox;
 pub mod peers;

@@ -9,10 +9,11 @@ use kv_types::version::Feature;
 use sql_catalog::{Catalog, Table};
 use sql_error::SqlError;
 use sql_types::{Datum, compare};
-use txn::{GetOptions, ReadKind, RowKeys, Timestamp};
+use txn::{GetOptions, KeyValue, ReadKind, RowKeys, Timestamp};
 
 use crate::Running;
-use crate::codec::{decode_row, row_key_of_entry};
+use crate::codec::row_key_of_entry;
+use crate::large_values::ValueLoader;
 
 const CLAIMS: Feature = Feature::v6("waits of unique and exclusion checks");
 
@@ -56,9 +57,13 @@ pub(crate) async fn with_changed_keys(
 
     let mut changed = Vec::new();
     for (key, versions) in rows.iter().zip(old.into_iter().zip(new)) {
-        if let (Some(table), (Some(old), Some(new))) = (catalog.table(table_of(key)), versions)
-            && differ_in(&key_positions(table), &decode_row(table, &old)?, &decode_row(table, &new)?)
-        {
+        let (Some(table), (Some(old), Some(new))) = (catalog.table(table_of(key)), versions) else { continue };
+        let positions = key_positions(table);
+        let is_key = |id| positions.iter().any(|at| table.columns[*at].id == id);
+        let decode = |kind, value| {
+            ValueLoader::of_kind(transaction, kind).decode(table, KeyValue { key: key.clone(), value }, &is_key)
+        };
+        if differ_in(&positions, &decode(ReadKind::Unverified, old).await?, &decode(ReadKind::Newest, new).await?) {
             changed.push(key.clone());
         }
     }

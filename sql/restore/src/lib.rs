@@ -17,6 +17,7 @@
 mod folding;
 mod ids;
 mod job;
+mod large_values;
 pub mod mutation;
 mod plan;
 mod prepare;

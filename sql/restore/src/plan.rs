@@ -25,7 +25,7 @@ mod staleness;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_catalog::{Catalog, Descriptor, Table};
+use sql_catalog::{Catalog, Descriptor, IndexDescriptor, IndexKeys, Table};
 use sql_error::SqlError;
 
 use self::draft::Draft;
@@ -66,6 +66,17 @@ pub(crate) struct RestoredTable {
     pub stale_checks: BTreeSet<u32>,
     /// Whether its rows may break a check, a domain or a partition bound, or have a stale generated column.
     pub needs_validation: bool,
+}
+
+impl RestoredTable {
+    /// The corresponding keys of an index in the backup and in this cluster: its entries, then its large values.
+    pub fn keys_of(
+        &self,
+        old: &IndexDescriptor,
+        new: &IndexDescriptor,
+    ) -> impl Iterator<Item = (IndexKeys, IndexKeys)> + use<> {
+        IndexKeys::all_of(self.old.id, old).zip(IndexKeys::all_of(self.new.id, new))
+    }
 }
 
 fn locale_of(catalog: &Catalog, schema_id: u32) -> Option<&sql_catalog::Locale> {

@@ -145,8 +145,9 @@ pub(crate) fn empty_cluster(snapshot: &Snapshot, current: &Catalog, request: &Re
 /// Checks that a backup has the indexes and the sequence values that a plan needs.
 pub(crate) fn check_contents(snapshot: &Snapshot, plan: &Plan) -> Result<(), SqlError> {
     for table in &plan.tables {
-        for index in table.old.all_indexes().filter(|index| !index.is_invalid) {
-            snapshot.pieces(table.old.id, index.index_id)?;
+        let indexes = table.old.all_indexes().filter(|index| !index.is_invalid);
+        for keys in indexes.flat_map(|index| sql_catalog::IndexKeys::all_of(table.old.id, index)) {
+            snapshot.pieces(table.old.id, keys.id())?;
         }
     }
     let mut sequences = plan.sequences.iter().filter_map(|(id, _)| snapshot.catalog.sequence(*id));

@@ -16,6 +16,7 @@ use sql_pg_catalog::partition_bound;
 use sql_types::{Datum, PgType};
 
 use crate::ids::defined_ids;
+use crate::large_values::BackedUpValues;
 use crate::plan::Plan;
 use crate::request::{Connections, RestoreRequest, SCHEMA_ONLY, SKIP_SEQUENCES, Selection};
 
@@ -76,12 +77,14 @@ async fn named_objects(
     let mut named = BTreeSet::new();
     let mut slice = TimeSlice::begin();
 
+    let mut large_values = BackedUpValues::new(node, &chain.access, snapshot, table)?;
     for piece in snapshot.pieces(table.id, table.primary.index_id)? {
         let mut rows = Rows::new(Store::open(node, &chain.access)?, piece);
         while let Some(batch) = rows.next().await? {
-            for (_, row) in batch.iter() {
+            for (key, row) in batch.iter() {
                 slice.give_way().await;
-                for (column, value) in table.columns.iter().zip(&decode_row(table, row)?) {
+                let whole = large_values.complete(key, row).await?;
+                for (column, value) in table.columns.iter().zip(&decode_row(table, whole.as_deref().unwrap_or(row))?) {
                     visit_aliases(value, column.ty, &mut |ty, oid| {
                         let is_text_search = matches!(ty, PgType::Regconfig | PgType::Regdictionary);
                         if known.contains(&oid) || (is_text_search && oid >= FIRST_USER_ID && named.len() < UNKNOWN_MAX)

@@ -19,6 +19,7 @@ use shortcuts::Shortcut;
 use sql_catalog::{Catalog, LockMode, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
+use sql_storage::out_of_line::whole_bytes;
 use txn::{ReadKind, ScanRequest, TxnOptions};
 
 use self::expressions::Dependencies;
@@ -275,7 +276,11 @@ async fn is_large(ddl: &Ddl<'_>, table: &Table) -> Result<bool, SqlError> {
     (request.max_rows, request.max_bytes) = (min_rows as u64, SMALL_TABLE_BYTES);
     while request.max_rows > 0 && request.max_bytes > 0 {
         let page = transaction.scan(&request).await?;
-        let bytes: usize = page.rows.iter().map(|row| row.key.len() + row.value.len()).sum();
+        let bytes = page
+            .rows
+            .iter()
+            .map(|row| Ok(row.key.len() + whole_bytes(&row.value)?))
+            .sum::<Result<usize, SqlError>>()?;
         request.max_rows = request.max_rows.saturating_sub(page.rows.len() as u64);
         request.max_bytes = request.max_bytes.saturating_sub(bytes as u64);
 

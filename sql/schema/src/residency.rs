@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kv_types::locality::Locality;
 use kv_types::version::Feature;
-use kv_types::zone::{Zone, Zones};
+use kv_types::zone::{SpanConfig, Zone, Zones};
 use sql_catalog::mutation::{self, Mutant};
 use sql_catalog::provisional_zones::{self, IndexZones};
 use sql_catalog::{Catalog, DatabaseDescriptor, IndexDescriptor, NamedZone, TableDescriptor, TableZones};
@@ -127,10 +127,13 @@ pub async fn wait_for_placement(
     }
     let mut warning = None;
     for (_, indexes) in tables {
-        for spans in indexes.values() {
+        // Other indexes may lie between the entries of a primary index and its large values.
+        let index_of = |span: &SpanConfig| kv_types::keys::decode_index_prefix(&span.start).map(|(_, index, _)| index);
+        let parts = indexes.values().flat_map(|spans| spans.chunk_by(|one, next| index_of(one) == index_of(next)));
+        for spans in Vec::from_iter(parts) {
             let start = spans.iter().map(|span| span.start.clone()).min().unwrap_or_default();
             let end = spans.iter().map(|span| span.end.clone()).max().unwrap_or_default();
-            let zones = Zones::new(Zone { constraints: Default::default(), ..base.clone() }, spans.clone());
+            let zones = Zones::new(Zone { constraints: Default::default(), ..base.clone() }, spans.to_vec());
             warning = NewSpan { cluster, start, end, zones }.wait().await?.or(warning);
         }
     }

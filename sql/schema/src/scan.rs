@@ -14,6 +14,7 @@ use sql_error::SqlError;
 use sql_execute::Running;
 use sql_execute::codec::decode_row;
 use sql_execute::dml::rules::Rules;
+use sql_execute::large_values::{PageLoader, Wanted};
 use sql_storage::RowCodec;
 use sql_types::Datum;
 use txn::{KeyValue, ReadKind, ScanRequest, Span};
@@ -29,6 +30,7 @@ pub(crate) struct Pages<'a> {
     /// The sum of the limits of all pages so far.
     requested_bytes: usize,
     scanned: Option<&'a AtomicU64>,
+    large_values: PageLoader,
 }
 
 impl<'a> Pages<'a> {
@@ -38,7 +40,14 @@ impl<'a> Pages<'a> {
     }
 
     pub fn over(running: &'a Running, table: &'a Table, span: Span) -> Self {
-        Pages { running, table, rest: Some(span), requested_bytes: 0, scanned: None }
+        Pages {
+            running,
+            table,
+            rest: Some(span),
+            requested_bytes: 0,
+            scanned: None,
+            large_values: PageLoader::default(),
+        }
     }
 
     /// Adds the entries that are read to a counter, if there is one.
@@ -46,25 +55,42 @@ impl<'a> Pages<'a> {
         Pages { scanned, ..self }
     }
 
-    /// The next page, which may be empty; `None` at the end.
+    /// The next page as it is stored, which may be empty; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, SqlError> {
         self.next_up_to(0).await
     }
 
+    /// The next page of a primary index, with the large values that a codec decodes.
+    pub async fn next_for(&mut self, codec: &RowCodec) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        self.read(0, Some(&|id| codec.has_column(id))).await
+    }
+
     /// The next page of a primary index, as keys and decoded rows.
     pub async fn next_rows(&mut self) -> Result<Option<Vec<(Bytes, Row)>>, SqlError> {
-        let Some(page) = self.next().await? else { return Ok(None) };
+        let Some(page) = self.next_for(&self.table.codec).await? else { return Ok(None) };
         let rows = page.into_iter().map(|row| Ok((row.key, decode_row(self.table, &row.value)?)));
         rows.collect::<Result<_, _>>().map(Some)
     }
 
     /// Like [`Pages::next`], with a row limit unless that is 0.
     pub async fn next_up_to(&mut self, max_rows: u64) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        self.read(max_rows, None).await
+    }
+
+    /// The next page. With `large_values`, it is of a primary index, and those are loaded.
+    pub async fn read(
+        &mut self,
+        max_rows: u64,
+        large_values: Option<Wanted<'_>>,
+    ) -> Result<Option<Vec<KeyValue>>, SqlError> {
         let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
         let max_bytes = Shortcut::SchemaScanPages.next_page_bytes(PAGE_BYTES, &mut self.requested_bytes);
         let request = ScanRequest { max_rows, max_bytes, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
 
-        let page = self.running.transaction.scan(&request).await?;
+        let page = match large_values {
+            Some(is_wanted) => self.large_values.scan(&self.running.transaction, &request, is_wanted).await?,
+            None => self.running.transaction.scan(&request).await?,
+        };
         self.rest = page.resume;
         if let Some(scanned) = self.scanned {
             scanned.fetch_add(page.rows.len() as u64, Ordering::Relaxed);
@@ -94,7 +120,8 @@ pub(crate) struct IndexedRows<'a> {
     running: &'a Running,
     /// `None` if no index has an expression.
     rules: Option<Rules>,
-    codec: RowCodec,
+    /// Pages must have the large values of its columns.
+    pub codec: RowCodec,
     row: Row,
     slice: TimeSlice,
 }

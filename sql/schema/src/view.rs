@@ -123,8 +123,8 @@ pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -
     // At an older snapshot it would leave the rows of the last refresh beside its own.
     running.transaction.refresh_to_now().await?;
 
-    for index in table.all_indexes() {
-        let mut pages = Pages::new(&running, &table, index);
+    for (start, end) in Vec::from_iter(table.all_indexes().flat_map(|index| table.stored_spans(index))) {
+        let mut pages = Pages::over(&running, &table, txn::Span { start, end });
         while let Some(page) = pages.next().await? {
             for entry in page {
                 running.transaction.delete(entry.key).await?;

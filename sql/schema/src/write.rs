@@ -18,6 +18,8 @@ const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses t
 const SECONDARY_PRIMARY_KEYS: Feature =
     Feature::catalog_v5("a primary key with DEFERRABLE or default_row_order = row_id");
 
+const LARGE_VALUES: Feature = Feature::v6("values that are stored apart from their rows");
+
 impl Ddl<'_> {
     /// Writes an object. A table's version rises.
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
@@ -37,6 +39,7 @@ impl Ddl<'_> {
         }
         if let Descriptor::Table(table) = &mut descriptor {
             crate::inheritance::check_descriptor(self, table)?;
+            self.settle_large_value_span(table);
             prepare_function_indexes(self, table).await?;
             lock_text_search_objects(self, table).await?;
         }
@@ -82,6 +85,21 @@ impl Ddl<'_> {
             Box::pin(crate::residency::place_new_indexes(self, id, former)).await?;
         }
         Ok(())
+    }
+
+    /// Gives a new primary index a span for large values. An existing one cannot gain it: a transaction may commit below the
+    /// descriptor that it uses, so a backup between the two would lack that transaction's values.
+    fn settle_large_value_span(&self, table: &mut TableDescriptor) {
+        let catalog = self.catalog();
+        table.indexes.iter_mut().for_each(|index| index.has_large_value_span = false);
+        table.primary.has_large_value_span = match catalog.table(table.id) {
+            Some(old) if old.primary.index_id == table.primary.index_id => old.primary.has_large_value_span,
+            _ if !table.kind().has_storage() || table.is_partitioned() || catalog.is_temporary(table.schema_id) => {
+                false
+            }
+            // It may have been loaded already, with the span that it inherited from the index which it replaces.
+            _ => table.primary.has_large_value_span || self.node.cluster.require(LARGE_VALUES).is_ok(),
+        };
     }
 
     /// Removes a detail that older nodes would drop, unless a node whose gate opened earlier has stored it already.

@@ -240,6 +240,10 @@ shortcuts! {
     BroadcastJoin = "broadcast-join",
 
     // Writes
+    /// A large value is stored apart from its row.
+    OutOfLineValues = "out-of-line-values",
+    /// An UPDATE or DELETE does not load the out-of-line values that it does not use.
+    UnreadValues = "unread-values",
     /// UPDATE and DELETE lock and change rows during their scan.
     DirectChange = "direct-change",
     /// Many rows pass through each stage of a write together.

@@ -134,7 +134,15 @@ impl Transaction {
         if self.historical {
             return Err(Error::ReadOnly);
         }
-        let (bytes, limit) = (key.len() + value.map_or(0, <[u8]>::len), self.gateway.settings.max_write_bytes);
+        self.check_write_bytes(key.len() + value.map_or(0, <[u8]>::len))
+    }
+
+    /// Checks the size of a key and its value.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`].
+    pub fn check_write_bytes(&self, bytes: usize) -> Result<(), Error> {
+        let limit = self.gateway.settings.max_write_bytes;
         if bytes > limit { Err(Error::TooLarge { bytes, limit }) } else { Ok(()) }
     }
 

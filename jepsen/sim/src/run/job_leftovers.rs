@@ -48,7 +48,10 @@ async fn look(cluster: &SimCluster) -> Result<()> {
     let prefix = keys::table_prefix(table_id);
 
     let rows = scan(Span { end: keys::prefix_end(&prefix), start: prefix.into() }).await?.rows;
-    let stored: BTreeSet<u64> = rows.iter().filter_map(|row| Some(keys::decode_index_prefix(&row.key)?.1)).collect();
+    let stored: BTreeSet<u64> = rows
+        .iter()
+        .filter_map(|row| Some(sql::catalog::owning_index_id(keys::decode_index_prefix(&row.key)?.1)))
+        .collect();
     ensure!(stored.len() == indexes.len(), "the table has {} indexes, but keys in {stored:?}", indexes.len());
     Ok(())
 }

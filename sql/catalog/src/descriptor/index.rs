@@ -79,6 +79,10 @@ pub struct IndexDescriptor {
     /// Over how many buckets it is hash-sharded, if it is.
     #[serde(rename = "bucket_count", default, skip_serializing_if = "Option::is_none")]
     pub bucket_count: Option<u32>,
+    /// Of a primary index: its rows may keep large values in a [second span](crate::IndexKeys::of_large_values). It never changes
+    /// for an `index_id`, so the span is placed and backed up for as long as it can have values.
+    #[serde(rename = "has_large_value_span", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_large_value_span: bool,
     /// Storage parameters. They are shown, and have no effect.
     #[serde(rename = "options", default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,

@@ -13,7 +13,7 @@ pub struct ColumnTuning {
     /// SET STATISTICS: the most common values and histogram buckets to collect. With 0, ANALYZE skips the column.
     #[serde(rename = "statistics_target", default, skip_serializing_if = "Option::is_none")]
     pub statistics_target: Option<u16>,
-    /// SET STORAGE, as the letter of `pg_attribute.attstorage`. It has no effect.
+    /// SET STORAGE, as the letter of `pg_attribute.attstorage`. PLAIN and MAIN keep large values in their rows.
     #[serde(rename = "storage", default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<char>,
 }

@@ -88,6 +88,7 @@ impl SizeFunction {
             (Relation::Table(table), _) => {
                 let counted = if table.has_primary_key { Counted::Values } else { Counted::Both };
                 extent.spans.push((table.index_span(&table.primary), counted));
+                extent.spans.extend(table.stored_spans(&table.primary).skip(1).map(|span| (span, Counted::Both)));
             }
             (_, Self::Indexes) | (Relation::System(_) | Relation::Composite(_), _) => {}
             (Relation::Index(table, index), _) => extent.add_index(table, index),
@@ -104,7 +105,8 @@ impl Extent {
     }
 
     fn add_table(&mut self, table: &Table) {
-        self.spans.extend(table.all_indexes().map(|index| (table.index_span(index), Counted::Both)));
+        let spans = table.all_indexes().flat_map(|index| table.stored_spans(index));
+        self.spans.extend(spans.map(|span| (span, Counted::Both)));
     }
 
     fn add_descriptor(&mut self, catalog: &Catalog, id: u32) {

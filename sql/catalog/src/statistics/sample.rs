@@ -2,10 +2,13 @@
 //!
 //! Each row is kept with one probability. Whenever the sample is too large, that is halved, and each row in it stays by the toss of a coin.
 
+use bytes::Bytes;
 use clock::Random;
 use sql_error::SqlError;
+use sql_storage::out_of_line::{has_references, whole_bytes};
 use sql_storage::pack;
 use sql_types::{Datum, PgType, compare};
+use txn::KeyValue;
 
 use super::{
     ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, estimate_distinct, has_distribution, terms,
@@ -30,7 +33,8 @@ pub struct Sample {
     random: Random,
     seen: u64,
     probability: f64,
-    rows: Vec<Box<[u8]>>,
+    /// Each with its size, which includes its large values. Only a row that has some keeps its key.
+    rows: Vec<(KeyValue, usize)>,
     bytes: usize,
 }
 
@@ -41,17 +45,29 @@ impl Sample {
     }
 
     /// Counts a stored row, and may keep it.
-    pub fn offer(&mut self, row: &[u8]) {
+    ///
+    /// # Errors
+    /// XX001 if it is not a row.
+    pub fn offer(&mut self, row: &KeyValue) -> Result<(), SqlError> {
         self.seen += 1;
         if self.random.chance(self.probability) {
-            self.rows.push(row.into());
-            self.bytes += row.len();
+            // Copied: each is a piece of a whole page.
+            let key = if has_references(&row.value) { Bytes::copy_from_slice(&row.key) } else { Bytes::new() };
+            let bytes = whole_bytes(&row.value)?;
+            self.rows.push((KeyValue { key, value: Bytes::copy_from_slice(&row.value) }, bytes));
+            self.bytes += bytes;
         }
         while self.rows.len() > SAMPLE_ROWS || self.bytes > SAMPLE_BYTES {
             self.probability /= 2.0;
             self.rows.retain(|_| self.random.chance(0.5));
-            self.bytes = self.rows.iter().map(|row| row.len()).sum();
+            self.bytes = self.rows.iter().map(|(_, bytes)| bytes).sum();
         }
+        Ok(())
+    }
+
+    /// The rows that it has kept. Their large values must be loaded before [`Sample::statistics`].
+    pub fn rows_mut(&mut self) -> Vec<&mut KeyValue> {
+        self.rows.iter_mut().map(|(row, _)| row).collect()
     }
 
     /// The statistics of the table, all of whose rows at that time were offered. `target` applies to the columns that have
@@ -126,7 +142,7 @@ impl Sample {
         let (codec, mut row) = (table.codec.only(|place| place == position), table.absent_row());
         self.rows
             .iter()
-            .map(|stored| codec.decode_into(stored, &mut row).map(|()| std::mem::take(&mut row[position])))
+            .map(|(stored, _)| codec.decode_into(&stored.value, &mut row).map(|()| std::mem::take(&mut row[position])))
             .collect()
     }
 }

@@ -13,7 +13,7 @@ use sql_storage::{KeyColumn, encode_key};
 
 use crate::{
     Catalog, DatabaseDescriptor, DatabaseRegions, IndexDescriptor, IndexKeys, Placement, SurvivalGoal, TableDescriptor,
-    TableLocality, index_span,
+    TableLocality,
 };
 
 impl DatabaseRegions {
@@ -113,25 +113,30 @@ impl<'a> TableZones<'a> {
 
     /// The spans that hold exactly one region's entries of an index.
     pub fn of_region(self, index: &IndexDescriptor, region: &str) -> Vec<SpanConfig> {
-        let prefixes = self.region_prefixes(index).into_iter();
+        let prefixes = IndexKeys::all_of(self.table.id, index).flat_map(|keys| self.region_prefixes(index, keys));
         let own = prefixes.filter(|(_, options)| options.get(HOME_REGION).is_some_and(|home| home == region));
         own.map(|(start, options)| SpanConfig { end: prefix_end(&start), start, options }).collect()
     }
 
-    /// The span of an index, and within it those of its regions and partitions in each bucket.
+    /// The spans of an index's entries, and the same for its large values, which are placed like their rows.
     pub(super) fn index_spans(self, index: &IndexDescriptor, mut options: ZoneOptions) -> Vec<SpanConfig> {
         options.extend(index.zone.clone());
-        let (index_start, mut end) = index_span(self.table.id, index.index_id);
+        IndexKeys::all_of(self.table.id, index).flat_map(|keys| self.key_spans(index, keys, options.clone())).collect()
+    }
+
+    /// The span of some keys, and within it those of the index's regions and partitions in each bucket.
+    fn key_spans(self, index: &IndexDescriptor, keys: IndexKeys, options: ZoneOptions) -> Vec<SpanConfig> {
+        let (index_start, mut end) = keys.span();
         let mut spans = vec![SpanConfig { start: index_start.clone(), end: end.clone(), options }];
 
         // The regions tile the index, because each gap between them would become an empty range.
-        for (at, (prefix, options)) in self.region_prefixes(index).into_iter().enumerate().rev() {
+        for (at, (prefix, options)) in self.region_prefixes(index, keys).into_iter().enumerate().rev() {
             let start = if at == 0 { index_start.clone() } else { prefix };
             spans.push(SpanConfig { end: std::mem::replace(&mut end, start.clone()), start, options });
         }
 
         for partition in &index.partitions {
-            for prefix in IndexKeys::of(self.table.id, index).bucket_prefixes() {
+            for prefix in keys.bucket_prefixes() {
                 let key = |behind: &[u8]| Bytes::from([&prefix, behind].concat());
                 spans.extend(partition.spans.iter().map(|(from, to)| SpanConfig {
                     start: key(from),
@@ -144,7 +149,7 @@ impl<'a> TableZones<'a> {
     }
 
     /// The key prefix and the zone of each region in each bucket, in key order.
-    fn region_prefixes(self, index: &IndexDescriptor) -> Vec<(Bytes, ZoneOptions)> {
+    fn region_prefixes(self, index: &IndexDescriptor, keys: IndexKeys) -> Vec<(Bytes, ZoneOptions)> {
         let (Some(regions), Some(column)) = (&self.database.regions, self.table.region_column()) else {
             return Vec::new();
         };
@@ -155,7 +160,7 @@ impl<'a> TableZones<'a> {
         let mut prefixes = Vec::new();
         for (region, value) in self.table.row_regions() {
             let options = regions.zone(&TableLocality::Region(region.to_owned()));
-            for mut prefix in IndexKeys::of(self.table.id, index).bucket_prefixes() {
+            for mut prefix in keys.bucket_prefixes() {
                 encode_key(&mut prefix, &value, &key_column);
                 prefixes.push((Bytes::from(prefix), options.clone()));
             }

@@ -212,6 +212,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
         predicate: Some(5),
         bucket_count: Some(8),
+        has_large_value_span: false,
         options: Vec::new(),
         partitions: vec![golden.json("PartitionDescriptor", partition)],
         zone: zone(),
@@ -228,6 +229,10 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
     };
     golden.json("IndexDescriptor, marked", marked);
     golden.json("IndexDescriptor, invalid", IndexDescriptor { is_invalid: true, ..Default::default() });
+    golden.json(
+        "IndexDescriptor, with large values",
+        IndexDescriptor { has_large_value_span: true, ..Default::default() },
+    );
     golden.json("IndexDescriptor, attached", IndexDescriptor { parent: Some(6), ..Default::default() });
     let full = TableDescriptor { replica_identity: Some('f'), ..Default::default() };
     golden.json("TableDescriptor, with a replica identity", full);

@@ -61,6 +61,26 @@ fn index_entries_of_every_kind() {
 }
 
 #[test]
+fn a_row_with_a_large_value() {
+    let mut golden = golden::open!("large_values");
+    let table = table(index(1, &[1], json!({"unique": true, "has_large_value_span": true})));
+    let row = [Datum::Int4(7), Datum::Text("a".repeat(10_000)), Datum::Int4(3), Datum::Null];
+    let mut entry = row_entry(&table, &row, sql_types::JsonbForm::Text).unwrap();
+    let values = crate::large_values::split_new(&table, &mut entry).unwrap();
+
+    golden.bytes("row value", &entry.value);
+    golden.bytes("value key", &values[0].key);
+    golden.bytes("start of the value", &values[0].value[..20]);
+    assert!(decode_row(&table, &entry.value).is_err(), "a value that is not loaded has no default");
+
+    let missing = crate::large_values::missing_values(&entry.value, |_| true).unwrap();
+    let load = |stored| crate::large_values::with_stored_values(&entry.value, &missing, &[stored]);
+    assert_eq!(decode_row(&table, &load(Some(values[0].value.clone())).unwrap()).unwrap(), row);
+    assert_eq!(load(None).unwrap_err().code, code::DATA_CORRUPTED);
+    assert_eq!(load(Some(vec![0; 10_016].into())).unwrap_err().code, code::DATA_CORRUPTED);
+}
+
+#[test]
 fn index_entries_of_a_regional_table() {
     let mut golden = golden::open!("regional_index_entries");
     let mut descriptor = table(index(1, &[3, 1], json!({"unique": true, "implicit_columns": 1}))).descriptor().clone();

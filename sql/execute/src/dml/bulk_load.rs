@@ -8,11 +8,12 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::row_bytes;
-use txn::{GetOptions, ReadKind, ScanRequest, Transaction};
+use txn::{GetOptions, KeyValue, ReadKind, ScanRequest, Transaction};
 
 use super::exclusion::unique_violation;
 use super::rules::Rules;
-use crate::codec::{decode_row, index_entries_as, row_key_of_entry};
+use crate::codec::{index_entries_as, row_key_of_entry};
+use crate::large_values::{ValueLoad, ValueLoader, decode_present};
 use crate::regional::{first_duplicate, is_unique_over_regions};
 use crate::{Duplicate, IndexLoad, Running};
 
@@ -23,6 +24,7 @@ const LOADED_BYTES_MIN: usize = 64 << 10;
 pub struct BulkLoad {
     /// In the order of [`sql_catalog::TableDescriptor::all_indexes`].
     indexes: Vec<IndexLoad>,
+    large_values: ValueLoad,
 }
 
 impl BulkLoad {
@@ -51,7 +53,7 @@ impl BulkLoad {
             }
             indexes.push(IndexLoad::new(running, table.id, index, 1 + table.indexes.len(), &greatest));
         }
-        Ok(Shortcut::BulkLoad.is_taken().then_some(BulkLoad { indexes }))
+        Ok(Shortcut::BulkLoad.is_taken().then_some(BulkLoad { indexes, large_values: ValueLoad::default() }))
     }
 
     /// The same for the rows of a query, of which these are the first; `None` also if they are few.
@@ -65,7 +67,10 @@ impl BulkLoad {
     pub(super) async fn put(&mut self, running: &Running, rules: &Rules, row: &Row) -> Result<(), SqlError> {
         let table = &*rules.table;
         for (at, index) in table.all_indexes().enumerate() {
-            for entry in index_entries_as(table, index, row, running.jsonb_form(table))? {
+            for mut entry in index_entries_as(table, index, row, running.jsonb_form(table))? {
+                if at == 0 {
+                    self.large_values.take_from(running, table, &mut entry).await?;
+                }
                 if let Some(duplicate) = self.indexes[at].put(running, &entry).await? {
                     return Err(Box::pin(self.violation(running, rules, at, duplicate)).await?);
                 }
@@ -76,6 +81,7 @@ impl BulkLoad {
 
     /// Has all rows so far checked, and seen by the reads of the transaction.
     pub(crate) async fn flush(&mut self, running: &Running, rules: &Rules) -> Result<(), SqlError> {
+        self.large_values.flush(running).await?;
         for at in 0..self.indexes.len() {
             if let Some(duplicate) = self.indexes[at].flush(running).await? {
                 return Err(self.violation(running, rules, at, duplicate).await?);
@@ -101,19 +107,22 @@ impl BulkLoad {
         Duplicate(value): Duplicate,
     ) -> Result<SqlError, SqlError> {
         let (table, transaction) = (&*rules.table, &running.transaction);
-        let (index, value) = match at.checked_sub(1) {
-            None => (&table.primary, value),
-            Some(_) if let Some(Duplicate(value)) = self.indexes[0].flush(running).await? => (&table.primary, value),
-            Some(at) => {
-                let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
-                let found = transaction.get_within(&[row_key_of_entry(table, &value)], options, usize::MAX).await?;
-                let row = found.into_iter().flatten().next();
-                (&table.indexes[at], row.ok_or_else(|| SqlError::internal("a loaded entry has no row"))?)
-            }
-        };
-        let mut row = decode_row(table, &value)?;
+        let in_primary = if at == 0 { Some(Duplicate(value.clone())) } else { self.indexes[0].flush(running).await? };
+        if let Some(Duplicate(row)) = in_primary {
+            // The two rows may have overwritten each other's large values, which the message does not show.
+            let row = decode_present(table, &row, |_| true)?;
+            return Ok(unique_violation(table, &table.primary, &row, running.functions()));
+        }
+
+        self.large_values.flush(running).await?;
+        let key = row_key_of_entry(table, &value);
+        let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
+        let found = transaction.get_within(std::slice::from_ref(&key), options, usize::MAX).await?.pop().flatten();
+        let value = found.ok_or_else(|| SqlError::internal("a loaded entry has no row"))?;
+
+        let mut row = ValueLoader::new(transaction).decode_indexed(table, KeyValue { key, value }).await?;
         rules.compute_virtual(running, &mut row).await?;
-        Ok(unique_violation(table, index, &row, running.functions()))
+        Ok(unique_violation(table, &table.indexes[at - 1], &row, running.functions()))
     }
 }
 

@@ -58,7 +58,7 @@ impl Change {
         let outcome = match point {
             Some(point) => {
                 let lock = self.scan_lock(running);
-                let found = read_point(point, &self.plan, lock, running).await?;
+                let found = read_point(point, self, lock, running).await?;
                 if lock == LockStrength::None {
                     Box::pin(self.lock_scanned(running, &found)).await?;
                 }

@@ -10,7 +10,7 @@ use sql_catalog::ReferentialAction;
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
-use txn::{LockStrength, WaitPolicy};
+use txn::{KeyValue, LockStrength, WaitPolicy};
 
 use super::exclusion::ExclusionCheck;
 use super::foreign_key::ForeignKey;
@@ -22,8 +22,8 @@ use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
 use super::triggers::fire;
 use crate::Running;
-use crate::codec::decode_row;
 use crate::deferred::{Check, Checks, EventOrder, Subject, restricted_deferral};
+use crate::large_values::ValueLoader;
 use crate::referrers::Referrers;
 
 /// How many events share their reads, unless they concern more than so many rows.
@@ -402,7 +402,8 @@ pub(super) async fn first_conflict(
         for ((at, key), value) in keys.into_iter().zip(stored) {
             let Some(value) = value else { continue };
             positions.push(chunk * BATCH_ROWS + at);
-            rows.push((key, decode_row(table, &value)?));
+            let stored = KeyValue { key: key.clone(), value };
+            rows.push((key, ValueLoader::new(&running.transaction).decode_indexed(table, stored).await?));
         }
         let violation = match takes_turns {
             true => exclusion.enforce(running, rows).await?,

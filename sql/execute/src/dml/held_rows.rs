@@ -18,6 +18,7 @@ use sql_catalog::Table;
 use sql_context::Row;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::{SqlError, code};
+use sql_storage::out_of_line::{references, with_references};
 use sql_storage::{pack, unpack};
 use sql_types::Datum;
 use txn::{LockStrength, Transaction};
@@ -27,7 +28,8 @@ use super::pending::Pending;
 use super::rules::Rules;
 use super::writer::{Entries, Replacement, Writer};
 use crate::Running;
-use crate::codec::{decode_row, row_key, row_value};
+use crate::codec::{row_key, row_value};
+use crate::large_values::{Reference, decode_present};
 use crate::spill::PagedBytes;
 
 /// Held rows go to disk beyond this size.
@@ -43,7 +45,7 @@ pub(super) struct HeldRows {
 
 struct Batch {
     rules: Arc<Rules>,
-    /// Its rows come from another partition. Otherwise they are pairs of an old row and a new one.
+    /// Its rows come from another partition. Otherwise each is an old row, a new one and the old one's references.
     is_insert: bool,
     bytes: Range<usize>,
 }
@@ -77,7 +79,11 @@ impl HeldRows {
             is_blocked = Box::pin(lock_and_claim(transaction, upgraded, &mut entries)).await?;
         }
         if is_blocked && self.may_hold {
-            return self.hold(running, rules, false, changes.iter().flat_map(|change| [&change.old, &change.new]));
+            let lists = changes.iter().map(|change| Ok(Datum::Bytea(with_references(&[], &change.large)?)));
+            let lists = lists.collect::<Result<Vec<_>, SqlError>>()?;
+            let values =
+                changes.iter().zip(&lists).flat_map(|(row, list)| row.old.iter().chain(&row.new).chain([list]));
+            return self.hold(running, rules, false, values);
         }
 
         let mut writer = Writer::new(running, rules, pending);
@@ -96,7 +102,7 @@ impl HeldRows {
         if self.may_hold
             && (!self.is_empty() || Entries::of_insert(running, rules, rows)?.is_blocked(&running.transaction).await?)
         {
-            return self.hold(running, rules, true, rows.iter());
+            return self.hold(running, rules, true, rows.iter().flatten());
         }
         Writer::new(running, rules, pending).insert(rows).await
     }
@@ -132,7 +138,7 @@ impl HeldRows {
             tokio::task::coop::consume_budget().await;
             let mut writer = Writer::new(running, &batch.rules, pending);
             if batch.is_insert {
-                writer.insert(&batch.rows(&packed)?).await?;
+                writer.insert(&batch.rows(&packed, batch.rules.table.columns.len())?).await?;
             } else {
                 let changes = batch.replacements(&packed)?;
                 writer.occupy(&changes, Entries::of_vacated(running, &batch.rules, &changes)?).await?;
@@ -146,7 +152,7 @@ impl HeldRows {
         running: &Running,
         rules: &Arc<Rules>,
         is_insert: bool,
-        rows: impl Iterator<Item = &'r Row>,
+        values: impl Iterator<Item = &'r Datum>,
     ) -> Result<(), SqlError> {
         let has_room = |last: &mut Batch| {
             Arc::ptr_eq(&last.rules, rules) && last.is_insert == is_insert && last.bytes.len() < PIECE_BYTES
@@ -162,27 +168,30 @@ impl HeldRows {
             }
         };
 
-        rows.flatten().for_each(|value| pack(&mut self.packed.tail, value));
+        values.for_each(|value| pack(&mut self.packed.tail, value));
         self.batches.push(Batch { rules: rules.clone(), is_insert, bytes: start..self.packed.len() });
         Ok(())
     }
 }
 
 impl Batch {
-    fn rows(&self, packed: &PagedBytes) -> Result<Vec<Row>, SqlError> {
+    fn rows(&self, packed: &PagedBytes, width: usize) -> Result<Vec<Row>, SqlError> {
         packed.read(self.bytes.clone(), |mut input| {
             let mut rows = Vec::new();
             while !input.is_empty() {
-                rows.push(self.rules.table.columns.iter().map(|_| unpack(&mut input)).collect::<Result<Row, _>>()?);
+                rows.push((0..width).map(|_| unpack(&mut input)).collect::<Result<Row, _>>()?);
             }
             Ok(rows)
         })?
     }
 
     fn replacements(&self, packed: &PagedBytes) -> Result<Vec<Replacement>, SqlError> {
-        let (mut rows, mut changes) = (self.rows(packed)?.into_iter(), Vec::new());
-        while let (Some(old), Some(new)) = (rows.next(), rows.next()) {
-            changes.push(Replacement { key: row_key(&self.rules.table, &old)?, old, new });
+        let table = &self.rules.table;
+        let mut changes = Vec::new();
+        for mut old in self.rows(packed, 2 * table.columns.len() + 1)? {
+            let Some(Datum::Bytea(list)) = old.pop() else { return Err(SqlError::internal("a held row is malformed")) };
+            let new = old.split_off(table.columns.len());
+            changes.push(Replacement { key: row_key(table, &old)?, old, large: references(&list)?, new });
         }
         Ok(changes)
     }
@@ -214,7 +223,7 @@ async fn vacate(
         let keys = changes.iter().map(|change| change.key.clone()).collect();
         let stored = running.transaction.get_many(keys, LockStrength::None).await?;
         for (change, stored) in changes.iter().zip(stored) {
-            check_unchanged(&rules.table, &change.old, stored, "updated")?;
+            check_unchanged(&rules.table, (&change.old, &change.large), stored, "updated")?;
         }
     }
 
@@ -226,13 +235,17 @@ async fn vacate(
 /// Refuses to overwrite what a routine of the statement has made of a row since that was `found`.
 pub(super) fn check_unchanged(
     table: &Table,
-    found: &[Datum],
+    (found, large): (&Row, &[Reference]),
     stored: Option<Bytes>,
     verb: &str,
 ) -> Result<(), SqlError> {
-    let now = stored.map(|stored| decode_row(table, &stored)).transpose()?;
-    if now.is_some_and(|now| row_value(table, &now) == row_value(table, found)) {
-        return Ok(());
+    if let Some(stored) = stored
+        && references(&stored)? == large
+    {
+        let inline = |row: &[Datum]| with_references(&row_value(table, row), large);
+        if inline(&decode_present(table, &stored, |_| true)?)? == inline(found)? {
+            return Ok(());
+        }
     }
     let message = format!("tuple to be {verb} was already modified by an operation triggered by the current command");
     Err(SqlError::new(code::TRIGGERED_DATA_CHANGE_VIOLATION, message)

@@ -206,7 +206,7 @@ impl Action {
     pub fn new(clause: &MergeClause) -> Self {
         match clause {
             MergeClause::Insert(new_rows) => Action::Insert(Box::new(NewRows::new(new_rows))),
-            MergeClause::Change(change) => Action::Change(Box::new(RowChange::new(change))),
+            MergeClause::Change(change) => Action::Change(Box::new(RowChange::new(change, |_| false))),
         }
     }
 

@@ -37,14 +37,21 @@ impl MutationOperator {
         let mutation = plan.mutation()?;
         let command = match &mutation.action {
             Action::Insert { new_rows, conflict } => {
-                let conflict = conflict.as_ref().map(|conflict| OnConflict::new(mutation.table.clone(), conflict));
+                let conflict =
+                    conflict.as_ref().map(|conflict| OnConflict::new(mutation.table.clone(), conflict, plan));
                 Command::Insert(Box::new(Insert { plan: mutation.clone(), new_rows: NewRows::new(new_rows), conflict }))
             }
-            Action::Change { change, target } => Command::Change(Change {
-                plan: mutation.clone(),
-                target: target.clone(),
-                change: RowChange::new(change),
-            }),
+            Action::Change { change, target } => {
+                // A scan's conditions are tested on the rows that it hands over. Their column IDs are positions.
+                let conditions = target.scan.map_or(&[][..], |_| mutation.input.root.unfiltered().0);
+                let is_read = |position| {
+                    plan.reads_input(position)
+                        || target.values.as_ref().is_some_and(|values| values.reads_input(position))
+                        || conditions.iter().any(|condition| condition.uses(|id| id == position))
+                };
+                let change = RowChange::new(change, is_read);
+                Command::Change(Change { plan: mutation.clone(), target: target.clone(), change })
+            }
             Action::Merge(clauses) => {
                 let actions = clauses.iter().map(|(clause, values)| (merge::Action::new(clause), values.clone()));
                 Command::Merge(Merge { plan: mutation.clone(), actions: actions.collect() })

@@ -25,9 +25,9 @@ use super::foreign_key::ForeignKey;
 use super::row_change::BATCH_ROWS;
 use super::rules::Rules;
 use crate::Running;
-use crate::codec::decode_row;
 use crate::deferred::{Check, CheckLog, Subject};
 use crate::detached::{DetachedOptions, DetachedSessions};
+use crate::large_values::ValueLoader;
 
 /// The checks of a transaction that is about to commit. They can be repeated until this is dropped.
 pub struct CommitChecks {
@@ -193,10 +193,12 @@ async fn check_children(
     rows: &[KeyValue],
 ) -> Result<(), Failure> {
     let Some(key) = ForeignKey::of(&running.catalog, subject.table, subject.constraint) else { return Ok(()) };
+    let is_referring = |id| key.descriptor.columns.contains(&id);
     let mut keys = Vec::<Row>::new();
     for row in rows {
+        let row = ValueLoader::new(&running.transaction).decode(key.table, row.clone(), &is_referring).await?;
         // A key that is malformed by itself cannot be the result of a race.
-        keys.extend(key.key_of(running, &decode_row(key.table, &row.value)?).unwrap_or_default());
+        keys.extend(key.key_of(running, &row).unwrap_or_default());
     }
 
     let mut orphans = key.without_parents(running, &Vec::from_iter(&keys)).await?;

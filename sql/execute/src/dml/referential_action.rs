@@ -63,8 +63,11 @@ impl Actions {
         }
 
         let ActionPlan { change, values } = plan()?;
-        let action =
-            Arc::new(Action { planned_under, change: RowChange::new(&change).locking_assigned_keys(), values });
+        let action = Arc::new(Action {
+            planned_under,
+            change: RowChange::new(&change, |_| false).locking_assigned_keys(),
+            values,
+        });
         self.0.lock().insert(removal, action.clone());
         Ok(action)
     }

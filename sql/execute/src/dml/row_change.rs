@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use shortcuts::Shortcut;
 use sql_bind::dml::Assignments;
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::physical::ChangePlan;
+use sql_storage::out_of_line::references;
 use sql_types::Datum;
-use txn::{GetOptions, LockStrength, OwnWrites};
+use txn::{GetOptions, KeyValue, LockStrength, OwnWrites};
 
 use super::batching::is_row_error;
 use super::held_rows::{HeldRows, check_unchanged};
@@ -19,7 +21,8 @@ use super::pending::Pending;
 use super::rules::{Admission, Rules};
 use super::writer::{Entries, Replacement, Writer};
 use crate::Running;
-use crate::codec::{decode_row, located_key};
+use crate::codec::{located_key, row_key};
+use crate::large_values::{Reference, ValueLoader, decode_present};
 use crate::row_lock::{differ_in, key_positions};
 
 /// Rows that are locked and written at a time.
@@ -51,17 +54,21 @@ pub(super) struct Applied {
 pub(super) struct Found {
     pub key: Bytes,
     pub old: Row,
+    /// Its out-of-line values.
+    pub large: Vec<Reference>,
     /// The new values, then what else RETURNING uses.
     pub values: Row,
 }
 
 impl RowChange {
-    pub fn new(ChangePlan { assignments, rules }: &ChangePlan) -> Self {
+    /// `is_read` tells which positions of the old rows the statement's conditions, assignments and RETURNING list use.
+    pub fn new(ChangePlan { assignments, rules }: &ChangePlan, is_read: impl Fn(usize) -> bool) -> Self {
         let members = rules.hierarchy.clone().map(|hierarchy| Box::new(hierarchy::Members::new(hierarchy)));
-        RowChange { members, ..Self::in_table(Rules::new(rules.clone()), assignments.clone()) }
+        RowChange { members, ..Self::in_table(Rules::new(rules.clone()), assignments.clone(), is_read) }
     }
 
-    fn in_table(rules: Rules, assignments: Option<Assignments>) -> Self {
+    fn in_table(rules: Rules, assignments: Option<Assignments>, is_read: impl Fn(usize) -> bool) -> Self {
+        let rules = rules.with_unread(assignments.is_some(), is_read);
         RowChange {
             key_positions: key_positions(&rules.table),
             locks_assigned_keys: rules.triggers.as_ref().is_some_and(|triggers| triggers.has_before_row()),
@@ -127,12 +134,12 @@ impl RowChange {
 
         // Errors are left to the turns of their rows.
         let mut changes = Vec::new();
-        for Found { key, old, values } in found {
+        for Found { key, old, large, values } in found {
             let (mut old, mut new) = (old.clone(), assignments.apply(old.clone(), &mut values.clone().into_iter()));
             if rules.compute_virtual(running, &mut old).await.is_ok()
                 && rules.compute_virtual(running, &mut new).await.is_ok()
             {
-                changes.push(Replacement { key: key.clone(), old, new });
+                changes.push(Replacement { key: key.clone(), old, large: large.clone(), new });
             }
         }
         let Ok(entries) = Entries::of_update(running, rules, &changes) else { return Ok(()) };
@@ -161,10 +168,25 @@ impl RowChange {
         let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
         let options = GetOptions { lock: self.strength(), own_writes, ..GetOptions::default() };
         let stored = running.transaction.get_within(&keys, options, usize::MAX).await?;
-        let found = wanted.into_iter().zip(stored).filter_map(|((key, values), stored)| {
-            Some(decode_row(&self.rules.table, &stored?).map(|old| Found { key, old, values }))
-        });
-        found.collect()
+        let existing = wanted.into_iter().zip(stored);
+        let (mut rows, values): (Vec<_>, Vec<_>) =
+            existing.filter_map(|((key, values), value)| Some((KeyValue { key, value: value? }, values))).unzip();
+
+        self.load(ValueLoader::after(&running.transaction, options), &mut rows).await?;
+        rows.into_iter().zip(values).map(|(row, values)| Ok(Found { values, ..self.decode(row)? })).collect()
+    }
+
+    /// Loads the large values that the change needs from rows of its own table.
+    pub async fn load(&self, loader: ValueLoader<'_>, rows: &mut [KeyValue]) -> Result<(), SqlError> {
+        let Rules { unread, .. } = &*self.rules;
+        loader.load(rows, &|id| self.rules.table.position_of_id(id).is_some_and(|at| !unread.contains(&at))).await
+    }
+
+    /// Decodes a row that has those values.
+    pub fn decode(&self, KeyValue { key, value }: KeyValue) -> Result<Found, SqlError> {
+        let is_unread = |position| Shortcut::UnreadValues.reached_if(self.rules.unread.contains(&position));
+        let old = decode_present(&self.rules.table, &value, is_unread)?;
+        Ok(Found { key, old, large: references(&value)?, values: Vec::new() })
     }
 
     /// Changes rows. Answers how many: a trigger may leave one as it is. Where it `returns` them, each is as it became, or as it was if
@@ -201,7 +223,7 @@ impl RowChange {
         let (mut found, mut prefetched) = (found.into_iter(), 0);
         loop {
             self.prepare_reread(running, found.as_slice(), &mut prefetched).await?;
-            let Some(Found { key, old, values }) = found.next() else { break };
+            let Some(Found { key, mut old, large, values }) = found.next() else { break };
             if let Some(policies) = &self.rules.old_row_policies {
                 Box::pin(self.rules.enforce(policies, running, &old, &mut pending.init_plans)).await?;
             }
@@ -210,32 +232,44 @@ impl RowChange {
             let mut new = self.assignments.as_ref().map(|assignments| assignments.apply(old.clone(), &mut values));
             let is_wanted = match (&mut new, &self.rules.triggers) {
                 (Some(new), _) => match self.rules.try_admit(running, Some(&old), new, &mut pending.init_plans).await {
-                    Err(error) if is_row_error(&error) => {
+                    Err(mut error) if is_row_error(&error) => {
+                        if !large.is_empty() {
+                            error = Box::pin(self.with_unread_values(running, error, key, new)).await?;
+                        }
                         return Box::pin(self.update(running, changes, held, pending)).await.and(Err(error));
                     }
                     Ok(Admission::OutsidePartition) => {
-                        leaving.push((Replacement { key, old, new: std::mem::take(new) }, values.collect()));
+                        if !large.is_empty() {
+                            Box::pin(self.load_unread(running, &key, &mut [&mut old, new])).await?;
+                        }
+                        leaving.push((Replacement { key, old, large, new: std::mem::take(new) }, values.collect()));
                         continue;
                     }
-                    admission => admission? == Admission::Admitted,
+                    admission => {
+                        // A row that is stored under an outdated key moves even if no key column is assigned.
+                        if admission.is_ok() && !large.is_empty() && row_key(&self.rules.table, new)? != key {
+                            Box::pin(self.load_unread(running, &key, &mut [&mut old, new])).await?;
+                        }
+                        admission? == Admission::Admitted
+                    }
                 },
                 (None, Some(triggers)) => Box::pin(triggers.before_row(running, Some(&old), None)).await?,
                 (None, None) => true,
             };
             if !is_wanted {
-                Box::pin(self.release_skipped(running, &key, &old, pending)).await?;
+                Box::pin(self.release_skipped(running, &key, (&old, &large), pending)).await?;
                 skipped.extend((is_stored && running.is_one_of_several).then_some(key));
                 continue;
             }
             if self.rereads_rows(running) {
-                Box::pin(self.check_unchanged(running, &key, &old)).await?;
+                Box::pin(self.check_unchanged(running, &key, (&old, &large))).await?;
             }
             count += 1;
             returned.extend(returns.then(|| new.as_ref().unwrap_or(&old).iter().cloned().chain(values).collect()));
             match new {
                 _ if !is_stored => {}
-                Some(new) => changes.push(Replacement { key, old, new }),
-                None => deleted.push((key, old)),
+                Some(new) => changes.push(Replacement { key, old, large, new }),
+                None => deleted.push(Found { key, old, large, values: Vec::new() }),
             }
         }
         if !deleted.is_empty() {
@@ -245,6 +279,42 @@ impl RowChange {
 
         skipped.iter().try_for_each(|key: &Bytes| pending.skip(key, self.strength()))?;
         Ok(Applied { count, returned, leaving })
+    }
+
+    /// Raises the violation of a constraint again, so that its failing row shows the values that were not loaded.
+    async fn with_unread_values(
+        &self,
+        running: &Running,
+        error: SqlError,
+        key: Bytes,
+        new: &mut Row,
+    ) -> Result<SqlError, SqlError> {
+        let shows_row = matches!(error.code, code::NOT_NULL_VIOLATION | code::CHECK_VIOLATION) && error.table.is_some();
+        if !shows_row {
+            return Ok(error);
+        }
+        self.load_unread(running, &key, &mut [new]).await?;
+        Ok(self.rules.verify(running, new).await.err().unwrap_or(error))
+    }
+
+    /// Replaces the NULLs that stand for unread values in versions of a row, which turn out to be needed.
+    async fn load_unread(&self, running: &Running, key: &Bytes, rows: &mut [&mut Row]) -> Result<(), SqlError> {
+        if self.rules.unread.is_empty() {
+            return Ok(());
+        }
+        // If a routine has changed or deleted the row since, the statement fails anyway.
+        let Some(value) = running.transaction.get(key.clone(), LockStrength::None).await? else { return Ok(()) };
+
+        let stored = KeyValue { key: key.clone(), value };
+        let stored = ValueLoader::new(&running.transaction).decode_all(&self.rules.table, stored).await?;
+        for row in rows {
+            for position in &self.rules.unread {
+                if row[*position].is_null() {
+                    row[*position].clone_from(&stored[*position]);
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn update(
@@ -290,7 +360,7 @@ impl RowChange {
         &self,
         running: &Running,
         key: &Bytes,
-        found: &Row,
+        found: (&Row, &[Reference]),
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         if pending.is_touched(key) && self.rereads_rows(running) {
@@ -304,7 +374,12 @@ impl RowChange {
     }
 
     /// Refuses to overwrite what a routine of the statement has made of a row since that was found.
-    async fn check_unchanged(&self, running: &Running, key: &Bytes, found: &Row) -> Result<(), SqlError> {
+    async fn check_unchanged(
+        &self,
+        running: &Running,
+        key: &Bytes,
+        found: (&Row, &[Reference]),
+    ) -> Result<(), SqlError> {
         let stored = running.transaction.get(key.clone(), LockStrength::None).await?;
         check_unchanged(
             &self.rules.table,

@@ -1,6 +1,7 @@
 //! Applies a table's rules to a row: BEFORE triggers, generated columns, policies, NOT NULL and CHECK.
 
 mod hierarchy;
+mod unread;
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -37,6 +38,8 @@ pub struct Rules {
     partition_constraint: PartitionConstraint,
     /// Set if the statement names an ancestor of the table.
     named: Option<Box<hierarchy::NamedTable>>,
+    /// The positions of the columns that the statement neither reads nor changes. Their out-of-line values are NULL in its rows.
+    pub(super) unread: Vec<usize>,
 }
 
 impl Deref for Rules {
@@ -85,6 +88,7 @@ impl Rules {
             partition_constraint: PartitionConstraint(plan.ancestor_keys.clone()),
             plan,
             named: None,
+            unread: Vec::new(),
         }
     }
 
@@ -201,7 +205,11 @@ impl Rules {
     /// Computes the generated columns of a row, which may replace an old one.
     pub async fn generate(&self, running: &Running, old: Option<&[Datum]>, row: &mut [Datum]) -> Result<(), SqlError> {
         for column in &self.generated {
-            match old.filter(|old| self.unaffected.contains(&column.position) && !inputs_differ(column, old, row)) {
+            let is_kept = |old: &&[Datum]| {
+                self.is_generated_from_unread(column, old)
+                    || (self.unaffected.contains(&column.position) && !inputs_differ(column, old, row))
+            };
+            match old.filter(is_kept) {
                 Some(old) => row[column.position] = old[column.position].clone(),
                 None => fill(column, running, row).await?,
             }
@@ -380,8 +388,8 @@ impl Rules {
     /// Verifies NOT NULL, and the checks that call no routine.
     pub(crate) fn verify_without_routines(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
         let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
-        for (column, value) in table.columns.iter().zip(context.row) {
-            if value.is_null() && !column.nullable {
+        for (position, (column, value)) in table.columns.iter().zip(context.row).enumerate() {
+            if value.is_null() && !column.nullable && !self.unread.contains(&position) {
                 let error = SqlError::new(
                     code::NOT_NULL_VIOLATION,
                     format!(

@@ -14,7 +14,8 @@ use sql_types::Datum;
 use txn::{GetOptions, KeyValue, ReadKind, Span};
 
 use crate::Running;
-use crate::codec::{decode_row, key_prefix, possible_span, row_key_of_entry};
+use crate::codec::{key_prefix, possible_span, row_key_of_entry};
+use crate::large_values::ValueLoader;
 
 /// How many searches are under way at a time.
 const SEARCHES_AT_ONCE: usize = 32;
@@ -93,7 +94,9 @@ impl<'a> Search<'a> {
     pub async fn next(&mut self, running: &Running, kind: ReadKind) -> Result<Option<(Bytes, Row)>, SqlError> {
         loop {
             if let Some((key, value)) = self.rows.pop_front() {
-                return Ok(Some((key, decode_row(self.table, &value)?)));
+                let stored = KeyValue { key: key.clone(), value };
+                let row = ValueLoader::of_kind(&running.transaction, kind).decode_indexed(self.table, stored).await?;
+                return Ok(Some((key, row)));
             }
 
             self.keys.retain(|key| *key != self.skipped);
@@ -154,13 +157,16 @@ impl PrefixSearch {
     }
 }
 
-/// Goes through those of the rows with these keys that exist, until `visit` answers something.
+/// Goes through those of the rows with these keys that exist, until `visit` answers something. Only the large values of
+/// `columns` are loaded.
 pub(super) async fn search_among<T>(
     running: &Running,
     table: &Table,
+    columns: &[u32],
     mut keys: &[Bytes],
     visit: impl Fn(Bytes, Row) -> Result<Option<T>, SqlError>,
 ) -> Result<Option<T>, SqlError> {
+    let loader = ValueLoader::of_kind(&running.transaction, ReadKind::Constraint);
     while !keys.is_empty() {
         let values = read_rows(running, keys, ReadKind::Constraint).await?;
         let (page, rest) = keys.split_at(values.len());
@@ -168,7 +174,8 @@ pub(super) async fn search_among<T>(
 
         for (key, value) in page.iter().zip(values) {
             let Some(value) = value else { continue };
-            if let Some(found) = visit(key.clone(), decode_row(table, &value)?)? {
+            let row = loader.decode(table, KeyValue { key: key.clone(), value }, &|id| columns.contains(&id)).await?;
+            if let Some(found) = visit(key.clone(), row)? {
                 return Ok(Some(found));
             }
         }

@@ -10,9 +10,9 @@ use futures::future::{OptionFuture, join};
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_plan::physical::{ConflictPlan, Projection, RowCheck};
+use sql_plan::physical::{ConflictPlan, ConflictUpdate, Projection, QueryPlan, RowCheck};
 use sql_types::Datum;
-use txn::{GetOptions, LockStrength, ReadKind, Transaction};
+use txn::{GetOptions, KeyValue, LockStrength, ReadKind, Transaction};
 
 use super::exclusion::ExclusionCheck;
 use super::held_rows::HeldRows;
@@ -22,7 +22,8 @@ use super::row_change::{Found, RowChange};
 use super::rules::Rules;
 use super::writer::Writer;
 use crate::Running;
-use crate::codec::{decode_row, index_entry, row_key, row_key_of_entry};
+use crate::codec::{index_entry, row_key, row_key_of_entry};
+use crate::large_values::ValueLoader;
 use regions::RegionalConflicts;
 
 pub(super) struct OnConflict {
@@ -47,11 +48,17 @@ struct Update {
 }
 
 impl OnConflict {
-    pub fn new(table: Arc<Table>, plan: &ConflictPlan) -> Self {
+    /// `statement` has the RETURNING list.
+    pub fn new(table: Arc<Table>, plan: &ConflictPlan, statement: &QueryPlan) -> Self {
+        let is_read = |update: &ConflictUpdate, position| {
+            let policies = update.policies.iter().map(|policies| &policies.condition);
+            statement.reads_input(position)
+                || policies.chain([&update.conditions, &update.values]).any(|exprs| exprs.reads_input(position))
+        };
         let update = plan.update.as_ref().map(|update| Update {
             conditions: update.conditions.clone(),
             values: update.values.clone(),
-            change: RowChange::new(&update.change).locking_assigned_keys(),
+            change: RowChange::new(&update.change, |position| is_read(update, position)).locking_assigned_keys(),
             policies: update.policies.clone(),
         });
         OnConflict {
@@ -91,7 +98,7 @@ impl OnConflict {
         row: Row,
         pending: &mut Pending,
     ) -> Result<Option<Row>, SqlError> {
-        let Some((old_key, old)) = self.find_conflict(running, rules, &row).await? else {
+        let Some(mut stored) = self.find_conflict(running, rules, &row).await? else {
             let exclusions = Vec::from_iter(
                 self.table
                     .indexes
@@ -111,7 +118,11 @@ impl OnConflict {
             return Ok(Some(with_flag(row, false)));
         };
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
-        refuse_second_change(&old_key, pending)?;
+        refuse_second_change(&stored.key, pending)?;
+        change
+            .load(ValueLoader::after(&running.transaction, self.row_read()), std::slice::from_mut(&mut stored))
+            .await?;
+        let Found { key: old_key, old, large, .. } = change.decode(stored)?;
         if let Some(policies) = policies {
             rules.enforce(policies, running, &old, &mut pending.init_plans).await?;
         }
@@ -125,7 +136,7 @@ impl OnConflict {
             return Ok(None);
         }
         let values = pending.init_plans.project(values, running, vec![both]).await?.concat();
-        let found = Found { key: old_key, old, values };
+        let found = Found { key: old_key, old, large, values };
         // A WITH query that the expressions read may have changed the row meanwhile.
         refuse_second_change(&found.key, pending)?;
         let mut applied = change.apply_in_table(running, vec![found], true, &mut HeldRows::new(false), pending).await?;
@@ -272,7 +283,7 @@ impl OnConflict {
         running: &Running,
         rules: &Rules,
         row: &[Datum],
-    ) -> Result<Option<(Bytes, Row)>, SqlError> {
+    ) -> Result<Option<KeyValue>, SqlError> {
         for index in self.unique_indexes().filter(|index| self.is_arbiter(index)) {
             let Some(mut key) = self.unique_key(index, row)? else { continue };
             if let Some(regions) = self.regions(&running.transaction, rules) {
@@ -285,7 +296,7 @@ impl OnConflict {
                     SqlError::internal(format!("index \"{}\" has an entry without a row", index.name))
                 })?;
             }
-            return Ok(Some((key, decode_row(&self.table, &value)?)));
+            return Ok(Some(KeyValue { key, value }));
         }
         Ok(None)
     }

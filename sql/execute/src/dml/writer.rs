@@ -19,12 +19,14 @@ use super::exclusion::{note_new_entry, unique_violation};
 use super::foreign_key::{KeyEvents, offer_to_referrers};
 use super::pending::Pending;
 use super::references::look_up;
+use super::row_change::Found;
 use super::rules::Rules;
 use super::shadow;
 use super::triggers::Turn;
 use crate::Running;
 use crate::codec::{index_entries, row_key};
 use crate::cursor_position::Departure;
+use crate::large_values::{Reference, value_key};
 
 /// References that are looked up before the end of their statement.
 const REFERENCES_A_LOOKUP: usize = 1024;
@@ -105,7 +107,7 @@ impl<'a> Writer<'a> {
         if has_exchange {
             self.pending.note_exchange();
         }
-        for Replacement { key, old, new } in changes {
+        for Replacement { key, old, new, .. } in changes {
             self.running.deferred.row_watches.note(self.table.id, key)?;
             self.queue_exclusions(Some((key, old)), new)?;
         }
@@ -132,17 +134,17 @@ impl<'a> Writer<'a> {
         Box::pin(shadow::maintain(self.running, self.rules, &writes, self.pending)).await
     }
 
-    /// Deletes rows, given with their keys.
-    pub async fn delete(&mut self, rows: &mut [(Bytes, Row)]) -> Result<(), SqlError> {
+    /// Deletes rows.
+    pub(super) async fn delete(&mut self, rows: &mut [Found]) -> Result<(), SqlError> {
         if self.rules.has_virtual_columns() {
-            let rows = Vec::from_iter(rows.iter_mut().map(|(_, row)| row.as_mut_slice()));
+            let rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
             self.rules.recompute_old(self.running, rows).await?;
         }
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         self.count(Counter::Deleted, rows.len());
-        for (key, row) in &*rows {
-            self.delete_row(key, row, None, &key_events).await?;
+        for Found { key, old, large, .. } in &*rows {
+            self.delete_row(key, old, large, None, &key_events).await?;
         }
         Ok(())
     }
@@ -154,9 +156,9 @@ impl<'a> Writer<'a> {
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Update)?;
         self.count(Counter::Deleted, rows.len());
-        for Replacement { key, old, .. } in &*rows {
+        for Replacement { key, old, large, .. } in &*rows {
             self.tell_cursors(key, Departure::Moved)?;
-            self.delete_row(key, old, Some(named), &key_events).await?;
+            self.delete_row(key, old, large, Some(named), &key_events).await?;
         }
         Ok(())
     }
@@ -165,6 +167,7 @@ impl<'a> Writer<'a> {
         &mut self,
         key: &Bytes,
         row: &[Datum],
+        large: &[Reference],
         moved_by: Option<u32>,
         key_events: &KeyEvents<'_>,
     ) -> Result<(), SqlError> {
@@ -172,6 +175,9 @@ impl<'a> Writer<'a> {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
             }
+        }
+        for reference in large {
+            self.running.transaction.delete(value_key(key, reference.column_id)).await?;
         }
         if self.table.shadow().is_some() {
             Box::pin(shadow::maintain(self.running, self.rules, &[(Some(row), None)], self.pending)).await?;

@@ -58,7 +58,14 @@ impl<'p> ColumnScan<'p> {
             .unzip();
         let keys = columns.iter().map(ColumnKey::of).collect::<Option<_>>()?;
         let given = rel.columns.iter().map(|id| ids.iter().position(|own| own == id)).collect::<Option<_>>()?;
-        let source = Source { rest, table: scan.table.clone(), columns, keys, requested_rows: 0 };
+        let source = Source {
+            rest,
+            table: scan.table.clone(),
+            columns,
+            keys,
+            requested_rows: 0,
+            large_values: Default::default(),
+        };
         let filter = PageFilter::new(rel, &ids, run);
         let workers = aside(run.account.as_deref(), || Workers::launch(rel, scan, &source, &filter, run));
         Some(ColumnScan {

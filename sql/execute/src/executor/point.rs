@@ -10,14 +10,17 @@ use sql_context::Row;
 use sql_error::stack::level;
 use sql_plan::QueryPlan;
 use sql_plan::physical::{Equal, PhysicalNode, PhysicalPlan, Scan};
+use sql_storage::out_of_line::has_references;
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, OwnWrites};
 
 use super::Result;
 use super::expression::{all_hold, values_of};
+use super::scan::codec_of;
 use super::spans::{possible_regions, put_value};
 use crate::Running;
 use crate::codec::is_possible;
+use crate::large_values::ValueLoader;
 use crate::mutation::{self, Mutant};
 
 /// A plan that finds one row by its primary key, whatever it tests and computes on that row.
@@ -63,14 +66,17 @@ impl<'p> PointRead<'p> {
 
     /// The result of the plan. REQUIRES: if it [searches regions](Self::searches_regions), it `is_before_writes`.
     pub async fn query(self, is_before_writes: bool, running: &Running) -> Result<Option<Row>> {
-        let stored = match is_before_writes {
-            true => self.get(LockStrength::None, running).await?.map(|found| found.value),
+        let mut stored = match is_before_writes {
+            true => self.get(LockStrength::None, running).await?,
             false => Box::pin(self.get_before_statement(running)).await?,
         };
+        if let Some(stored) = stored.as_mut().filter(|stored| has_references(&stored.value)) {
+            Box::pin(self.load_values(stored, is_before_writes, running)).await?;
+        }
 
         let mut row = Row::new();
         row.resize_with(self.plan.columns.len(), Datum::default);
-        let is_found = stored.map_or(Ok(false), |stored| self.compute(self.root, &stored, &mut row, running))?;
+        let is_found = stored.map_or(Ok(false), |stored| self.compute(self.root, &stored.value, &mut row, running))?;
 
         Ok(match self.subquery {
             Some(subquery) if subquery.kind == SubqueryKind::Exists => Some(vec![Datum::Bool(is_found)]),
@@ -83,14 +89,28 @@ impl<'p> PointRead<'p> {
         })
     }
 
+    /// Loads the large values that the plan uses.
+    async fn load_values(self, stored: &mut KeyValue, is_before_writes: bool, running: &Running) -> Result<()> {
+        let mut source = self.root;
+        while let Some(input) = source.inputs.first() {
+            source = input;
+        }
+
+        let codec = codec_of(self.scan, |id| source.columns.contains(id));
+        let own_writes = if is_before_writes { OwnWrites::All } else { OwnWrites::BeforeStatement };
+        let loader = ValueLoader::after(&running.transaction, GetOptions { own_writes, ..GetOptions::default() });
+        loader.load(std::slice::from_mut(stored), &|id| codec.has_column(id)).await
+    }
+
     /// The stored row without the writes of the statement whose snapshot is used.
-    async fn get_before_statement(self, running: &Running) -> Result<Option<Bytes>> {
+    async fn get_before_statement(self, running: &Running) -> Result<Option<KeyValue>> {
         let Some(key) = self.key(&[], running)? else { return Ok(None) };
         let options =
             GetOptions { own_writes: OwnWrites::BeforeStatement, skips_absent: true, ..GetOptions::default() };
-        let found = running.transaction.get_within(&[key], options, usize::MAX).await?.pop().flatten();
+        let found =
+            running.transaction.get_within(std::slice::from_ref(&key), options, usize::MAX).await?.pop().flatten();
         crate::counting::count_scan(running, self.scan, 1, found.is_some().into());
-        Ok(found)
+        Ok(found.map(|value| KeyValue { key, value }))
     }
 
     /// The stored row, locked so. REQUIRES: its statement has written nothing yet.

@@ -29,6 +29,7 @@ use super::{Execution, Result};
 use crate::codec::{possible_span, row_key_of_entry};
 use crate::counting::ScanCount;
 use crate::index_scan::{BatchLimits, IndexScan, fill_together};
+use crate::large_values::ValueLoader;
 use crate::vanished::VanishedRows;
 use regions::{RegionSearch, split_whole_index};
 
@@ -163,6 +164,24 @@ impl<'p> Reader<'p> {
             is_claim: false,
             skips_absent: true,
         }
+    }
+
+    /// Loads the large values of the rows that it has returned.
+    pub(super) fn value_loader(&self) -> ValueLoader<'p> {
+        match self.is_one_get && self.lock != LockStrength::None {
+            true => ValueLoader::new(self.transaction),
+            false => ValueLoader::after(self.transaction, self.options()),
+        }
+    }
+
+    /// Whether its rows may change while its statement runs.
+    pub(super) fn is_unverified(&self) -> bool {
+        self.kind == ReadKind::Unverified
+    }
+
+    /// Reads rows that it has returned once more.
+    pub(super) async fn get_again(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        Ok(self.transaction.get_within(keys, self.options(), usize::MAX).await?)
     }
 
     fn request(&self, span: &Span) -> ScanRequest {

@@ -1,5 +1,7 @@
 //! A scan with the conditions above it. Of each stored row it decodes what they need, and the rest only if they hold.
 
+mod large_values;
+
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -11,6 +13,7 @@ use sql_context::memory::Account;
 use sql_plan::modes::LARGE_ROWS;
 use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::RowCodec;
+use sql_storage::out_of_line::has_references;
 use txn::{KeyValue, LockStrength, ScanRequest};
 
 use super::column_scan::ColumnScan;
@@ -40,6 +43,8 @@ pub(super) struct TableScan<'p> {
     /// The storage engine's, which is not counted as the query's when it is made, nor when it is dropped.
     page: Vec<KeyValue>,
     at: usize,
+    /// The conditions hold for the row at `at`, which waits for its large values.
+    is_accepted: bool,
     account: Option<Arc<Account>>,
     /// The number of rows in earlier pages.
     rows_passed: usize,
@@ -55,11 +60,16 @@ pub(super) struct Decoders {
 
 impl Decoders {
     pub fn new(rel: &PhysicalPlan, scan: &Scan) -> Self {
+        Decoders::returning(rel, scan, |id| rel.columns.contains(id))
+    }
+
+    /// For a scan whose reader needs other columns than the plan names.
+    pub fn returning(rel: &PhysicalPlan, scan: &Scan, is_returned: impl Fn(&ColumnId) -> bool) -> Self {
         let (conditions, mut used) = (rel.unfiltered().0, Columns::new());
         conditions.iter().for_each(|condition| condition.for_each_column(|id| _ = used.insert(id)));
         Decoders {
             tested: (!conditions.is_empty()).then(|| codec_of(scan, |id| used.contains(id))),
-            rest: codec_of(scan, |id| rel.columns.contains(id) && !used.contains(id)),
+            rest: codec_of(scan, |id| is_returned(id) && !used.contains(id)),
         }
     }
 }
@@ -92,6 +102,7 @@ impl<'p> TableScan<'p> {
             decoders,
             page,
             at: 0,
+            is_accepted: false,
             account: run.account.clone(),
             rows_passed: 0,
             columns: None,
@@ -120,22 +131,30 @@ impl<'p> TableScan<'p> {
 
     /// The stored rows of the next page for which the conditions hold.
     pub async fn next_stored(&mut self, run: &mut Execution<'p>) -> Result<Option<Vec<KeyValue>>> {
-        if self.reader.is_done() {
+        if self.awaits_values() {
+            Box::pin(self.load_values(run)).await?;
+        } else if self.reader.is_done() {
             return Ok(None);
+        } else {
+            (self.page, self.at) = (self.reader.next().await?, 0);
         }
-        (self.page, self.at) = (self.reader.next().await?, 0);
 
         let mut accepted = Vec::new();
         while let Some(at) = self.next_in_page(run)? {
             let KeyValue { key, value } = &mut self.page[at];
             accepted.push(KeyValue { key: std::mem::take(key), value: std::mem::take(value) });
         }
-        self.page.clear();
+        if !self.awaits_values() {
+            self.page.clear();
+        }
         Ok(Some(accepted))
     }
 
-    /// Reads the next page; `false` when there is none.
+    /// Reads the next page, or the large values that this one lacks; `false` when there is nothing more.
     async fn turn_page(&mut self, run: &mut Execution<'p>) -> Result<bool> {
+        if self.awaits_values() {
+            return Box::pin(self.load_values(run)).await.map(|()| true);
+        }
         if self.reader.is_done() {
             return Ok(false);
         }
@@ -175,22 +194,39 @@ impl<'p> TableScan<'p> {
         ColumnScan::new(self.rel, self.scan, ScanRequest { start, ..fixed_request(self.scan, run)? }, run)
     }
 
-    /// The page's next row for which the conditions hold, by its place.
+    /// The page's next row for which the conditions hold, by its place. `None` at its end, or at a row that lacks large values.
     fn next_in_page(&mut self, run: &mut Execution<'p>) -> Result<Option<usize>> {
         while let Some(KeyValue { value, .. }) = self.page.get(self.at) {
-            self.at += 1;
-            run.spend(value.len())?;
-            if let Some(statistics) = &mut run.statistics {
-                statistics.entry(self.rel.unfiltered().1.id).or_default().rows_read += 1;
+            let may_lack_values = has_references(value);
+            if may_lack_values && self.decoders.lacks_tested(value)? {
+                return Ok(None);
             }
             if let Some(tested) = &self.decoders.tested {
                 tested.decode_into(value, &mut run.row[self.scan.first..])?;
             }
-            if run.all_hold_now(self.conditions)? {
+
+            if !self.is_accepted {
+                if let Some(statistics) = &mut run.statistics {
+                    statistics.entry(self.rel.unfiltered().1.id).or_default().rows_read += 1;
+                }
+                run.spend(value.len())?;
+                self.is_accepted = run.all_hold_now(self.conditions)?;
+            }
+            if may_lack_values && self.is_accepted && self.decoders.lacks_any(value)? {
+                return Ok(None);
+            }
+
+            self.at += 1;
+            if std::mem::take(&mut self.is_accepted) {
                 return Ok(Some(self.at - 1));
             }
         }
         Ok(None)
+    }
+
+    /// Whether the page has rows left, after [`TableScan::next_in_page`] has returned none.
+    fn awaits_values(&self) -> bool {
+        self.at < self.page.len()
     }
 }
 
@@ -233,7 +269,9 @@ impl<'p> Operator<'p> for TableScan<'p> {
         if let Some(columns) = &mut self.columns {
             return columns.next_now(run);
         }
-        let Some(at) = self.next_in_page(run)? else { return Ok(self.reader.is_done().then_some(false)) };
+        let Some(at) = self.next_in_page(run)? else {
+            return Ok((self.reader.is_done() && !self.awaits_values()).then_some(false));
+        };
         self.decoders.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
     }
 

@@ -17,13 +17,14 @@ pub(crate) struct StoredRows<'p> {
 }
 
 impl<'p> StoredRows<'p> {
-    /// Every row that the access path finds is locked, whether or not the conditions accept it.
-    pub async fn open(plan: &'p QueryPlan, lock: LockStrength, running: &'p Running) -> Result<Self> {
+    /// Every row that the access path finds is locked, whether or not the conditions accept it. The large values at the
+    /// `unread` positions are not loaded.
+    pub async fn open(plan: &'p QueryPlan, lock: LockStrength, unread: &[usize], running: &'p Running) -> Result<Self> {
         let scan = plan.root.as_scan().ok_or_else(|| SqlError::internal("only a scan has stored rows"))?;
         let mut run = Execution::new(running, plan);
         let reader = Reader::new(scan, lock, &mut run).await?;
 
-        let decoders = Arc::new(Decoders::new(&plan.root, scan));
+        let decoders = Arc::new(Decoders::returning(&plan.root, scan, |id| !unread.contains(&(id - scan.first))));
         Ok(StoredRows { scan: TableScan::resume(&plan.root, scan, decoders, reader, Vec::new(), &run), run })
     }
 

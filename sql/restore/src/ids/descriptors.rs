@@ -50,7 +50,8 @@ visit_fields! {
         nested: [columns],
         plain: [is_secondary_primary, is_clustered, is_replica_identity, is_invalid,
             name, implicit_columns, included, method, operator_classes, class_options, unique, nulls_not_distinct,
-            constraint, deferrability, exclusion, predicate, bucket_count, options, partitions, zone]
+            constraint, deferrability, exclusion, predicate, bucket_count, has_large_value_span, options,
+            partitions, zone]
     }
     CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }
     ForeignKeyDescriptor {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use sql_catalog::{Catalog, Descriptor, IndexDescriptor, Table};
+use sql_catalog::{Catalog, Descriptor, IndexKeys, Table};
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
 use sql_types::{Datum, TypeSettings, to_text};
@@ -89,8 +89,14 @@ impl Comparison<'_> {
                 true => continue,
             };
 
-            let expected = self.fingerprint(&table.old, old, snapshot.timestamp, old_content).await?;
-            let found = self.fingerprint(restored, new, node.database.now()?, new_content).await?;
+            let mut expected = Fingerprint::default();
+            let mut found = Fingerprint::default();
+            // Rows that are compared by their values include the large ones.
+            let spans = if matches!(old_content, Content::Bytes) { usize::MAX } else { 1 };
+            for (old, new) in Vec::from_iter(table.keys_of(old, new).take(spans)) {
+                self.add_to(&mut expected, &table.old, old, snapshot.timestamp, old_content).await?;
+                self.add_to(&mut found, restored, new, node.database.now()?, new_content).await?;
+            }
             if found != expected {
                 let message = format!("restored table \"{}\" differs from the original", restored.name);
                 return Err(SqlError::new(code::DATA_CORRUPTED, message).detail(format!(
@@ -102,21 +108,24 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn fingerprint(
+    async fn add_to(
         &mut self,
+        fingerprint: &mut Fingerprint,
         table: &Table,
-        index: &IndexDescriptor,
+        keys: IndexKeys,
         timestamp: Timestamp,
         content: Content<'_>,
-    ) -> Result<Fingerprint, SqlError> {
+    ) -> Result<(), SqlError> {
         let Attempt { node, job, .. } = self.attempt;
         let transaction = node.database.begin(TxnOptions { as_of: Some(timestamp), ..TxnOptions::default() })?;
         transaction.set_non_blocking(true);
 
-        let prefix_bytes = table.keys(index).prefix().len();
-        let mut scan = IndexScan::within(transaction, table, index);
-        let mut fingerprint = Fingerprint::default();
-        while let Some(page) = scan.next_page().await? {
+        let prefix_bytes = keys.prefix().len();
+        let mut scan = IndexScan::within(transaction, keys);
+        while let Some(page) = match content {
+            Content::Bytes => scan.next_page().await?,
+            Content::Values { .. } => scan.next_rows(&|_| true).await?,
+        } {
             if self.checkpoint_due <= Instant::now() {
                 job.checkpoint(|progress| "comparing".clone_into(&mut progress.phase)).await?;
                 self.checkpoint_due = Instant::now() + CHECKPOINT_INTERVAL;
@@ -129,7 +138,7 @@ impl Comparison<'_> {
             }
             tokio::task::yield_now().await;
         }
-        Ok(fingerprint)
+        Ok(())
     }
 }
 

@@ -119,15 +119,16 @@ fn tasks(attempt: &Attempt<'_>) -> Result<Vec<CopyTask>, SqlError> {
     let mut tasks = Vec::new();
     for table in &attempt.plan.tables {
         let indexes = table.old.all_indexes().zip(table.new.all_indexes());
-        for (old, new) in indexes.filter(|(_, new)| !is_rebuilt(&attempt.plan.catalog, table, new)) {
-            tasks.extend(attempt.snapshot.pieces(table.old.id, old.index_id)?.into_iter().map(|piece| CopyTask {
+        let copied = indexes.filter(|(_, new)| !is_rebuilt(&attempt.plan.catalog, table, new));
+        for (old, new) in copied.flat_map(|(old, new)| table.keys_of(old, new)) {
+            tasks.extend(attempt.snapshot.pieces(table.old.id, old.id())?.into_iter().map(|piece| CopyTask {
                 job: attempt.job.id().0,
                 access: attempt.payload.access.clone(),
                 piece,
-                old_prefix: table.old.keys(old).prefix().into(),
-                new_prefix: table.new.keys(new).prefix().into(),
+                old_prefix: old.prefix().into(),
+                new_prefix: new.prefix().into(),
                 write_timestamp: attempt.write_timestamp,
-                is_primary: new.index_id == table.new.primary.index_id,
+                is_primary: new.id() == table.new.primary.index_id,
             }));
         }
     }

@@ -9,7 +9,6 @@ use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{SequenceDescriptor, Table};
 use sql_context::RowIds;
 use sql_error::{SqlError, code};
-use sql_execute::codec::decode_row;
 use sql_types::{Datum, PgType, TypeSettings, to_text};
 use txn::{ScanRequest, Transaction, TxnOptions};
 
@@ -99,7 +98,7 @@ async fn state_by_rows(
     for &(table, position) in columns {
         let codec = table.codec.only(|at| at == position);
         let mut scan = IndexScan::new(attempt.node, table, &table.primary)?;
-        while let Some(page) = scan.next_page().await? {
+        while let Some(page) = scan.next_rows(&|id| codec.has_column(id)).await? {
             for row in page {
                 if let Some(value) = whole_number(&codec.decode(&row.value)?[position], table.columns[position].ty)
                     && (rank(state.last_value)..=rank(furthest)).contains(&rank(value))
@@ -167,7 +166,10 @@ async fn highest_row_id(transaction: &Transaction, table: &Table) -> Result<i64,
         while let Some(request) = next.take() {
             let page = transaction.scan(&request).await?;
             match page.rows.first() {
-                Some(last) => highest = highest.max(decode_row(table, &last.value)?[position].as_i64().unwrap_or(0)),
+                Some(last) => {
+                    highest = highest
+                        .max(table.codec.only(|at| at == position).decode(&last.value)?[position].as_i64().unwrap_or(0))
+                }
                 None => next = page.resume.map(|rest| request.resumed(rest)),
             }
         }

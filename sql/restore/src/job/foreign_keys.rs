@@ -78,7 +78,7 @@ impl<'a> Key<'a> {
     fn spans(&self) -> Vec<Span> {
         let ends = [self.table.id, self.key.referenced_table];
         let tables = ends.into_iter().flat_map(|id| self.catalog.with_partitions(id));
-        let indexes = tables.flat_map(|table| table.all_indexes().map(move |index| table.index_span(index)));
+        let indexes = tables.flat_map(|table| table.all_indexes().flat_map(move |index| table.stored_spans(index)));
         indexes.map(|(start, end)| Span { start, end }).collect()
     }
 

@@ -28,6 +28,7 @@ use super::loader::Loader;
 use super::scan::{IndexScan, begin_reader};
 use super::state::RestoreState;
 use crate::folding::{Refolder, changes_entries};
+use crate::large_values::BackedUpValues;
 use crate::plan::RestoredTable;
 
 /// Whether an index's entries cannot be copied from the backup.
@@ -122,13 +123,16 @@ impl Rebuild<'_> {
         let mut loader = Loader::new(attempt.node, attempt.job.id(), attempt.write_timestamp).await?;
         let mut counts = vec![0; indexes.len()];
         let mut slice = TimeSlice::begin();
+        let mut large_values =
+            BackedUpValues::new(attempt.node, &attempt.payload.access, &attempt.snapshot, &self.table.old)?;
         for piece in attempt.row_pieces(self.table)? {
             let mut rows =
                 Rows::for_rebuild(Store::open(attempt.node, &attempt.payload.access)?, piece, attempt.job.id());
             while let Some(batch) = rows.next().await? {
-                for (_, value) in batch.iter() {
+                for (key, value) in batch.iter() {
                     slice.give_way().await;
-                    let mut row = decode_row(&stored, value)?;
+                    let whole = large_values.complete(key, value).await?;
+                    let mut row = decode_row(&stored, whole.as_deref().unwrap_or(value))?;
                     for (column, value) in table.columns.iter().zip(&mut row) {
                         attempt.plan.ids.translate(value, column.ty);
                     }

@@ -77,7 +77,7 @@ async fn validate(
     let rules = Rules::of_valid(&table, running.functions())?;
     let domains = DomainChecks::bind(&running, &attempt.plan.ids, restored)?;
     let mut scan = IndexScan::new(attempt.node, &table, &table.primary)?;
-    while let Some(page) = scan.next_page().await? {
+    while let Some(page) = scan.next_rows(&|_| true).await? {
         for found in page {
             let row = decode_row(&table, &found.value)?;
             let verify = async {

@@ -7,6 +7,7 @@ use sql_context::RunAs;
 use sql_error::SqlError;
 use sql_execute::codec::index_entries_as;
 use sql_execute::dml::foreign_key::verify_foreign_key;
+use sql_execute::large_values::ValueLoad;
 use sql_execute::regional::first_duplicate;
 use sql_execute::{Actor, IndexLoad, Running};
 use sql_types::Datum;
@@ -61,7 +62,7 @@ async fn fill_indexes(running: &Running, table: &Arc<Table>) -> Result<(), SqlEr
     let mut loader = Loader::new(running, table, table.indexes.iter().collect());
     let mut rows = IndexedRows::new(running, table, &table.indexes)?;
     let mut pages = Pages::new(running, table, &table.primary);
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next_for(&rows.codec).await? {
         for stored in page {
             loader.put(rows.decode(&stored.value).await?).await?;
         }
@@ -89,17 +90,21 @@ struct Loader<'a> {
     running: &'a Running,
     table: &'a Arc<Table>,
     loads: Vec<(&'a IndexDescriptor, IndexLoad)>,
+    large_values: ValueLoad,
 }
 
 impl<'a> Loader<'a> {
     fn new(running: &'a Running, table: &'a Arc<Table>, indexes: Vec<&'a IndexDescriptor>) -> Self {
         let loads = indexes.iter().map(|index| (*index, IndexLoad::new(running, table.id, index, indexes.len(), &[])));
-        Loader { running, table, loads: loads.collect() }
+        Loader { running, table, loads: loads.collect(), large_values: ValueLoad::default() }
     }
 
     async fn put(&mut self, row: &[Datum]) -> Result<(), SqlError> {
         for (index, load) in &mut self.loads {
-            for entry in index_entries_as(self.table, index, row, self.running.jsonb_form(self.table))? {
+            for mut entry in index_entries_as(self.table, index, row, self.running.jsonb_form(self.table))? {
+                if index.index_id == self.table.primary.index_id {
+                    self.large_values.take_from(self.running, self.table, &mut entry).await?;
+                }
                 if load.put(self.running, &entry).await?.is_some() {
                     return Err(duplicate_error(index));
                 }
@@ -108,7 +113,8 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    async fn finish(self) -> Result<(), SqlError> {
+    async fn finish(mut self) -> Result<(), SqlError> {
+        self.large_values.flush(self.running).await?;
         for (index, mut load) in self.loads {
             if load.flush(self.running).await?.is_some()
                 || first_duplicate(self.running, self.table, index).await?.is_some()

@@ -5,13 +5,14 @@
 //!
 //! Entries are written at the snapshot's timestamp, so concurrent writes and deletions lie above them. If a chunk is
 //! repeated, the first value of each key stays. A rewrite therefore stores its rows, which may contain volatile values,
-//! before it derives any index from them.
+//! before it derives any index from them. For the same reason it keeps large values in their rows.
 
 use shortcuts::Shortcut;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use sql_execute::codec::{decode_row, index_entries_as};
 use sql_execute::{IndexBackfill, Running};
+use sql_storage::RowCodec;
 use sql_types::Datum;
 use txn::{KeyValue, Span, Timestamp};
 
@@ -76,6 +77,8 @@ async fn fill(
     });
     restart.await?;
 
+    let codec = producer.codec(context).clone();
+    let is_decoded = |id| codec.has_column(id);
     for span in context.job.progress().await?.spans.missing(&context.span(index_id)) {
         let mut pages = Pages::over(running, &context.source, span.clone());
         while let Some(start) = pages.position().cloned() {
@@ -84,7 +87,7 @@ async fn fill(
             let chunk_rows = Shortcut::BackfillChunks.page_rows(chunk_rows as usize, earlier_rows) as u64;
             Shortcut::BackfillChunks.reached_if(earlier_rows > 0);
             while rows < chunk_rows
-                && let Some(page) = pages.next_up_to(chunk_rows - rows).await?
+                && let Some(page) = pages.read(chunk_rows - rows, Some(&is_decoded)).await?
             {
                 if rows - reported >= REPORTED_ROWS {
                     context.job.checkpoint(move |progress| progress.done += rows - reported).await?;
@@ -110,6 +113,15 @@ enum Producer<'a> {
 }
 
 impl Producer<'_> {
+    /// Decodes the stored rows.
+    fn codec<'c>(&'c self, context: &'c JobContext<'_>) -> &'c RowCodec {
+        match self {
+            Producer::Rows(_) => &context.source.codec,
+            Producer::Rekeyed(..) => &context.additions.codec,
+            Producer::Entries(rows, _) => &rows.codec,
+        }
+    }
+
     async fn produce(
         &mut self,
         context: &JobContext<'_>,

@@ -39,7 +39,7 @@ pub(super) async fn verify_indexes(
     let index_id = if base.is_some() { context.source.primary.index_id } else { context.payload.row_index_id };
     let mut pages =
         Pages::over(base.as_ref().unwrap_or(running), table, context.span(index_id)).counted_in(Some(scanned));
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next_for(&rows.codec).await? {
         for stored in page {
             let row = rows.decode(&stored.value).await?;
             for (index, checksum) in indexes.iter().zip(&mut expected) {

@@ -15,8 +15,9 @@ use sql_context::Row;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_execute::codec::{Entry, decode_row, index_entries_as, moved_key, row_key};
+use sql_execute::large_values::{ValueLoader, rows_within};
 use sql_execute::regional::rivals_of;
-use txn::{GetOptions, LockStrength, Transaction, TxnOptions};
+use txn::{GetOptions, KeyValue, LockStrength, Transaction, TxnOptions};
 
 use super::context::{JSONB_FORM, JobContext};
 use crate::plan::RowMapper;
@@ -79,7 +80,9 @@ impl Replay<'_> {
                 let keys = Vec::from_iter(page.iter().map(|logged| moved_key(&logged.key, source.primary.index_id)));
                 let mut rest = &keys[..];
                 while !rest.is_empty() {
-                    let values = self.snapshot.transaction.get_within(rest, GetOptions::default(), BATCH_BYTES).await?;
+                    let mut values =
+                        self.snapshot.transaction.get_within(rest, GetOptions::default(), BATCH_BYTES).await?;
+                    values.truncate(rows_within(values.iter().map(|value| value.as_deref().unwrap_or_default()))?);
                     let collision = self.batch(&rest[..values.len()], &values).await?;
                     pass.collision = pass.collision.or(collision);
                     rest = &rest[values.len()..];
@@ -94,10 +97,11 @@ impl Replay<'_> {
     async fn batch(&self, source_keys: &[Bytes], values: &[Option<Bytes>]) -> Result<Option<SqlError>, SqlError> {
         let keys = Vec::from_iter(source_keys.iter().map(|key| self.context.row_index_key(key)));
         let (mut live_keys, mut rows) = (Vec::new(), Vec::new());
-        for (key, value) in keys.iter().zip(values) {
-            let Some(value) = value else { continue };
+        let loader = ValueLoader::new(&self.snapshot.transaction);
+        for ((key, source_key), value) in keys.iter().zip(source_keys).zip(values) {
+            let Some(value) = value.clone() else { continue };
             live_keys.push(key.clone());
-            rows.push(decode_row(&self.context.source, value)?);
+            rows.push(loader.decode_all(&self.context.source, KeyValue { key: source_key.clone(), value }).await?);
         }
         let rows = Vec::from_iter(live_keys.into_iter().zip(self.mapper.map(&self.snapshot, rows).await?));
 
@@ -183,12 +187,21 @@ impl Replay<'_> {
         let Some(base) = &self.base else { return Ok(replayed) };
 
         let source_keys = Vec::from_iter(keys.iter().map(|key| moved_key(key, self.context.source.primary.index_id)));
-        let original = base.get_many(source_keys, LockStrength::None).await?;
-        let rows = replayed.into_iter().zip(original).map(|(replayed, original)| match replayed {
-            Some(value) => (!value.is_empty()).then_some(value),
-            None => original,
-        });
-        Ok(rows.collect())
+        let original = base.get_many(source_keys.clone(), LockStrength::None).await?;
+
+        let mut rows = Vec::new();
+        for ((replayed, original), key) in replayed.into_iter().zip(original).zip(source_keys) {
+            rows.push(match (replayed, original) {
+                (Some(value), _) => (!value.is_empty()).then_some(value),
+                (None, Some(value)) => {
+                    let mut row = [KeyValue { key, value }];
+                    ValueLoader::new(base).load(&mut row, &|_| true).await?;
+                    row.into_iter().next().map(|row| row.value)
+                }
+                (None, None) => None,
+            });
+        }
+        Ok(rows)
     }
 
     /// The entries of rows in the row index and in the derived indexes.

@@ -20,7 +20,7 @@ pub(super) async fn affected_indexes(running: &Running, table: &Arc<Table>) -> R
     let mut pages = Pages::new(running, table, &table.primary);
 
     let mut affected = BTreeSet::new();
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next_for(&rows.codec).await? {
         for stored in page {
             let row = rows.decode(&stored.value).await?;
             for index in &indexes {

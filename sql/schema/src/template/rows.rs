@@ -1,7 +1,7 @@
 //! Copies the rows of one table of a template.
 
 use sql_bind::oid_dependence::entries_depend_on_ids;
-use sql_catalog::{Descriptor, IndexDescriptor, Table};
+use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table};
 use sql_error::{SqlError, code};
 use sql_execute::codec::{Entry, decode_row, index_entries_as};
 use sql_execute::{IndexLoad, Running};
@@ -11,7 +11,7 @@ use crate::context::Ddl;
 use crate::copied_index::{IndexBuilder, excuse_failure, invalid_index_warning, open_as_owner};
 use crate::copied_partition::{routing_warning, verify_routing};
 use crate::host::IdTranslation;
-use crate::scan::Pages;
+use crate::scan::{Pages, span_of};
 
 /// Fills the indexes of `new`, which correspond by position to those of `old`.
 pub(super) async fn copy_table(
@@ -41,7 +41,11 @@ pub(super) async fn copy_table(
                 continue;
             }
             true => Box::pin(rebuild_index(running, ids, old, new, to)).await?,
-            false => copy_index(running, (old, from), (new, to)).await?,
+            false => {
+                copy_large_values(running, (old, from), (new, to)).await?;
+                let load = IndexLoad::new(running, new.id, to, 1, &[]);
+                copy_keys(running, old, (old.keys(from), new.keys(to)), load).await?.ok_or_else(|| collision(to))?
+            }
         };
 
         // Statistics are not copied. This makes the table due for automatic ANALYZE.
@@ -52,16 +56,27 @@ pub(super) async fn copy_table(
     Box::pin(verify_routing(running, new)).await
 }
 
-/// Gives the entries a new key prefix. Returns their number.
-async fn copy_index(
+async fn copy_large_values(
     running: &Running,
     (old, from): (&Table, &IndexDescriptor),
     (new, to): (&Table, &IndexDescriptor),
-) -> Result<usize, SqlError> {
-    let old_prefix_len = old.keys(from).prefix().len();
-    let new_prefix = new.keys(to).prefix();
-    let mut pages = Pages::new(running, old, from);
-    let mut load = IndexLoad::new(running, new.id, to, 1, &[]);
+) -> Result<(), SqlError> {
+    let Some(source) = IndexKeys::of_large_values(old.id, from) else { return Ok(()) };
+    let target = IndexKeys::of_large_values(new.id, to)
+        .ok_or_else(|| SqlError::internal("the copy of a table has no span for its large values"))?;
+    copy_keys(running, old, (source, target), IndexLoad::of_large_values(running, new)).await.map(drop)
+}
+
+/// Gives the entries a new key prefix. Returns their number; `None` if two collide.
+async fn copy_keys(
+    running: &Running,
+    old: &Table,
+    (from, to): (IndexKeys, IndexKeys),
+    mut load: IndexLoad,
+) -> Result<Option<usize>, SqlError> {
+    let old_prefix_len = from.prefix().len();
+    let new_prefix = to.prefix();
+    let mut pages = Pages::over(running, old, span_of(old.id, from.id()));
 
     let mut count = 0;
     while let Some(page) = pages.next().await? {
@@ -73,11 +88,11 @@ async fn copy_index(
             if is_small {
                 running.transaction.put(key, entry.value).await?;
             } else if load.put(running, &Entry { key, value: entry.value, is_exclusive: false }).await?.is_some() {
-                return Err(collision(to));
+                return Ok(None);
             }
         }
     }
-    load.flush(running).await?.map_or(Ok(count), |_| Err(collision(to)))
+    Ok(load.flush(running).await?.is_none().then_some(count))
 }
 
 /// Computes the entries from rows whose `regclass` and similar values are translated. Returns the number of rows.
@@ -96,7 +111,7 @@ async fn rebuild_index(
     let mut pages = Pages::new(running, old, &old.primary);
     let mut load = IndexLoad::new(running, new.id, index, 1, &[]);
     let mut count = 0;
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next_for(&stored.codec).await? {
         count += page.len();
         for found in page {
             let mut row = decode_row(&stored, &found.value)?;

@@ -169,7 +169,7 @@ async fn verify_stored(
 
         let codec = table.codec.only(|at| places.contains(&at));
         let mut pages = Pages::new(&reader, table, &table.primary);
-        while let Some(page) = pages.next().await? {
+        while let Some(page) = pages.next_for(&codec).await? {
             let mut rows = page.iter().map(|found| codec.decode(&found.value)).collect::<Result<Vec<_>, _>>()?;
             for &at in &places {
                 let is_refused = match condition {

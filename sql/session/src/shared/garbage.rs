@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::dropped::DroppedIndex;
-use sql_catalog::{dropped, index_span, staged};
+use sql_catalog::{dropped, index_span, large_values_id, staged};
 use sql_error::SqlError;
 use txn::{Span, Timestamp};
 
@@ -66,10 +66,14 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes the contents of an index, and lets its ranges be merged.
+    /// Removes the entries and large values of an index, and lets its ranges be merged.
     pub async fn clear_index(&self, table_id: u32, index_id: u32, unused_since: Timestamp) -> Result<(), SqlError> {
-        let (start, end) = index_span(table_id, index_id);
-        self.database.clear_span(Span { start: start.clone(), end: end.clone() }, unused_since).await?;
-        self.cluster.unsplit(start, end).await.map(drop)
+        // Large values are read only through their rows, whose range refuses reads of the past from now on.
+        for (id, unused_since) in [(index_id, unused_since), (large_values_id(index_id), Timestamp::MIN)] {
+            let (start, end) = index_span(table_id, id);
+            self.database.clear_span(Span { start: start.clone(), end: end.clone() }, unused_since).await?;
+            self.cluster.unsplit(start, end).await?;
+        }
+        Ok(())
     }
 }

@@ -12,6 +12,7 @@ use kv_types::version::Feature;
 use sql_catalog::{Sample, Table, TableStatistics};
 use sql_context::apart::Apart;
 use sql_error::SqlError;
+use sql_execute::large_values::ValueLoader;
 use txn::{ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use super::Shared;
@@ -125,9 +126,10 @@ impl Shared {
             while let Some(request) = rest {
                 sql_context::interrupt::check()?;
                 let page = transaction.scan(&request).await?;
-                page.rows.iter().for_each(|row| sample.offer(&row.value));
+                page.rows.iter().try_for_each(|row| sample.offer(row))?;
                 rest = page.resume.map(|span| request.resumed(span));
             }
+            ValueLoader::new(&transaction).load_each(sample.rows_mut(), &|id| table.codec.has_column(id)).await?;
             sample.statistics(&table, at.wall_ns, target)
         });
 

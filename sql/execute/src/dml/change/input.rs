@@ -7,14 +7,13 @@ use sql_bind::tree::{EvalContext, Traits};
 use sql_context::Row;
 use sql_context::memory::Hold;
 use sql_error::SqlError;
-use sql_plan::physical::Mutation;
 use sql_types::row_bytes;
-use txn::{KeyValue, LockStrength};
+use txn::LockStrength;
 
 use super::Change;
-use crate::codec::decode_row;
 use crate::dml::row_change::{BATCH_ROWS, Found};
 use crate::executor::{PointRead, StoredRows, all_hold, execute};
+use crate::large_values::ValueLoader;
 use crate::profile::Stopwatch;
 use crate::{RowStream, Running};
 
@@ -44,7 +43,8 @@ impl<'p> Input<'p> {
     pub async fn open(operator: &'p Change, running: &'p Running) -> Result<Self, SqlError> {
         let plan = &operator.plan.input;
         let rows = if let Some(scan) = operator.target.scan {
-            let pages = Box::new(StoredRows::open(plan, operator.scan_lock(running), running).await?);
+            let unread = &operator.change.rules.unread;
+            let pages = Box::new(StoredRows::open(plan, operator.scan_lock(running), unread, running).await?);
             Rows::Stored { pages, is_pipelined: scan.is_pipelined }
         } else {
             let mut rest = execute(plan, running).await?;
@@ -63,7 +63,7 @@ impl<'p> Input<'p> {
                 let mut found = Vec::new();
                 while let Some(page) = pages.next().await? {
                     for stored in page {
-                        let row = decode(&self.operator.plan, stored)?;
+                        let row = self.operator.change.decode(stored)?;
                         if !*is_pipelined {
                             self.memory.grow(COPIES * (row.key.len() + row_bytes(&row.old)))?;
                         }
@@ -91,7 +91,7 @@ impl<'p> Input<'p> {
 /// The bypass for an input that reads one row by its primary key.
 pub(super) async fn read_point(
     point: PointRead<'_>,
-    plan: &Mutation,
+    Change { plan, change, .. }: &Change,
     lock: LockStrength,
     running: &Running,
 ) -> Result<Vec<Found>, SqlError> {
@@ -100,8 +100,9 @@ pub(super) async fn read_point(
     let rows_read = stored.iter().len();
 
     let mut found = Vec::new();
-    if let Some(stored) = stored {
-        let row = decode(plan, stored)?;
+    if let Some(mut stored) = stored {
+        change.load(ValueLoader::new(&running.transaction), std::slice::from_mut(&mut stored)).await?;
+        let row = change.decode(stored)?;
         if all_hold(plan.input.root.unfiltered().0, &EvalContext { row: &row.old, ..running.eval_context() })? {
             found = vec![row];
         }
@@ -113,15 +114,11 @@ pub(super) async fn read_point(
     Ok(found)
 }
 
-fn decode(plan: &Mutation, KeyValue { key, value }: KeyValue) -> Result<Found, SqlError> {
-    Ok(Found { key, old: decode_row(&plan.table, &value)?, values: Vec::new() })
-}
-
 fn identify(Change { plan, change, .. }: &Change, mut row: Row) -> Result<Found, SqlError> {
     if plan.table.is_plain_view() {
         let values = row.split_off(BoundChange::identifying_positions(&plan.table).len());
-        return Ok(Found { key: Bytes::new(), old: row, values });
+        return Ok(Found { key: Bytes::new(), old: row, large: Vec::new(), values });
     }
     let key = change.key_of(row.drain(..change.identity_width()))?;
-    Ok(Found { key, old: Row::new(), values: row })
+    Ok(Found { key, old: Row::new(), large: Vec::new(), values: row })
 }

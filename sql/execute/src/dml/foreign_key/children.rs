@@ -106,7 +106,7 @@ impl ForeignKey<'_> {
             existing.lock().push(key.map(|key| (row_key, *key)));
             Ok(None)
         };
-        search_among(running, self.table, &candidates, keep).await?;
+        search_among(running, self.table, &self.descriptor.columns, &candidates, keep).await?;
 
         let existing = existing.into_inner();
         let is_complete = existing.len() == candidates.len()

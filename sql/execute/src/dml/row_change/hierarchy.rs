@@ -45,7 +45,8 @@ impl RowChange {
     ) -> Result<RowChange, SqlError> {
         let assignments = self.assignments.as_ref().map(|set| set.renumbered(|position| layout.positions[&position]));
         let BoundChange { assignments, rules } = BoundChange::bind(&layout.table, assignments, running.functions())?;
-        let mut change = RowChange::in_table(self.rules.for_member(rules, layout, true), assignments);
+        let is_read = |position| !self.rules.unread.iter().any(|at| layout.positions.get(at) == Some(&position));
+        let mut change = RowChange::in_table(self.rules.for_member(rules, layout, true), assignments, is_read);
         change.locks_assigned_keys |= self.locks_assigned_keys;
         Ok(change)
     }
@@ -138,12 +139,12 @@ impl Members {
             if let Some(triggers) = &rules.triggers
                 && !triggers.before_row(running, Some(&row.old), None).await?
             {
-                source.release_skipped(running, &row.key, &row.old, pending).await?;
+                source.release_skipped(running, &row.key, (&row.old, &row.large), pending).await?;
                 pending.skip(&row.key, txn::LockStrength::Exclusive)?;
                 continue;
             }
             if source.rereads_rows(running) {
-                source.check_unchanged(running, &row.key, &row.old).await?;
+                source.check_unchanged(running, &row.key, (&row.old, &row.large)).await?;
             }
             rows.push(row);
             left_over.push(values);

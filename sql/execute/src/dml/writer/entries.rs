@@ -12,6 +12,7 @@ use txn::{GetOptions, Rival, Transaction};
 use crate::Running;
 use crate::codec::{Entry, check_indexable, index_entries, row_entry};
 use crate::dml::rules::Rules;
+use crate::large_values::{Reference, ValueWrites, check_row_size, split, split_new, value_key};
 use crate::row_lock::are_identical;
 
 /// A row that is replaced.
@@ -19,6 +20,8 @@ pub(in crate::dml) struct Replacement {
     /// The old row's key.
     pub key: Bytes,
     pub old: Row,
+    /// The old row's out-of-line values.
+    pub large: Vec<Reference>,
     pub new: Row,
 }
 
@@ -68,7 +71,7 @@ impl<'r> Entries<'r> {
         let mut claimed = BTreeSet::<Bytes>::new();
         for change in changes {
             let (first_claim, first_stale) = (entries.claims.len(), entries.stale.len());
-            entries.replace(running, &rules.table, change)?;
+            entries.replace(running, rules, change)?;
 
             let (claims, given_up) = (&mut entries.claims[first_claim..], &entries.stale[first_stale..]);
             add_rivals(rules, claims, given_up)?;
@@ -135,7 +138,10 @@ impl<'r> Entries<'r> {
 
     pub(super) fn insert(&mut self, running: &Running, rules: &'r Rules, row: &'r [Datum]) -> Result<(), SqlError> {
         let (table, first_claim) = (&*rules.table, self.claims.len());
-        self.add(row_entry(table, row, running.jsonb_form(table))?, &table.primary, row);
+        let mut entry = row_entry(table, row, running.jsonb_form(table))?;
+        self.puts.extend(split_new(table, &mut entry)?.into_iter().map(|value| (value.key, value.value)));
+        check_row_size(&running.transaction, &entry)?;
+        self.add(entry, &table.primary, row);
         table.all_indexes().try_for_each(|index| check_indexable(table, index, row))?;
 
         for index in &table.indexes {
@@ -144,8 +150,9 @@ impl<'r> Entries<'r> {
         add_rivals(rules, &mut self.claims[first_claim..], &[])
     }
 
-    fn replace(&mut self, running: &Running, table: &'r Table, change: &'r Replacement) -> Result<(), SqlError> {
-        let Replacement { key, old, new } = change;
+    fn replace(&mut self, running: &Running, rules: &'r Rules, change: &'r Replacement) -> Result<(), SqlError> {
+        let table = &*rules.table;
+        let Replacement { key, old, large, new } = change;
         let mut entry = row_entry(table, new, running.jsonb_form(table))?;
         for index in table.all_indexes() {
             if let Err(error) = check_indexable(table, index, new)
@@ -156,10 +163,23 @@ impl<'r> Entries<'r> {
         }
 
         let has_moved = *key != entry.key;
+        let is_unread = |id| table.position_of_id(id).is_some_and(|position| rules.unread.contains(&position));
+        let is_placeholder =
+            |id| is_unread(id) && table.position_of_id(id).is_some_and(|position| new[position].is_null());
+        assert!(
+            !has_moved || !large.iter().any(|value| is_placeholder(value.column_id)),
+            "value_matches_row: a row moves without its values"
+        );
+        let ValueWrites { puts, deletes } = split(table, &mut entry, if has_moved { &[] } else { large }, is_unread)?;
+        self.puts.extend(puts.into_iter().map(|value| (value.key, value.value)));
+        self.stale.extend(deletes);
+        check_row_size(&running.transaction, &entry)?;
+
         entry.is_exclusive &= has_moved;
         self.add(entry, &table.primary, new);
         if has_moved {
             self.stale.push(key.clone());
+            self.stale.extend(large.iter().map(|reference| value_key(key, reference.column_id)));
             self.moved.push(key.clone());
         }
 

@@ -8,6 +8,7 @@ use shortcuts::Shortcut;
 use sql_catalog::Table;
 use sql_error::SqlError;
 use sql_storage::StoredColumn;
+use sql_storage::out_of_line::has_references;
 use sql_types::Datum;
 use txn::{Page, Revalidated, ScanRequest, Span};
 
@@ -15,6 +16,7 @@ use super::condition::PageFilter;
 use crate::Running;
 use crate::column_cache::{CachedPage, Column, ColumnKey, Found, Kept, decode, is_cheap};
 use crate::executor::Result;
+use crate::large_values::PageLoader;
 
 /// How large a new page is. One that is read again may have grown to twice that before it is cut.
 const PAGE_ROWS: u64 = 16_384;
@@ -56,6 +58,7 @@ pub(super) struct Source {
     pub keys: Vec<ColumnKey>,
     /// The sum of the limits of all pages so far.
     pub requested_rows: usize,
+    pub large_values: PageLoader,
 }
 
 impl Source {
@@ -75,7 +78,7 @@ impl Source {
         self.requested_rows += page_rows;
         let growth = if former.is_some() { 2 } else { 1 };
         let (end, max_rows, max_bytes) = (stop.min(end.clone()), growth * page_rows as u64, growth * PAGE_BYTES);
-        let request = ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() };
+        let request = self.large_values.limit(ScanRequest { end, max_rows, max_bytes, ..self.rest.clone() });
         // A page of which only some rows are wanted is neither used nor replaced.
         let is_part = former.as_ref().is_some_and(|page| page.keys[0] < request.start || request.end <= page.keys[1]);
         let kept = match former.as_ref().filter(|_| !is_part && Shortcut::ColumnCache.is_enabled()) {
@@ -88,17 +91,24 @@ impl Source {
             true => Revalidated::Read(running.transaction.scan(&request).await?, None),
             false => running.transaction.revalidate(&request, kept.as_ref().map(|(validator, _)| *validator)).await?,
         };
-        let Revalidated::Read(Page { rows, resume }, validator) = answer else {
+        let Revalidated::Read(mut page, mut validator) = answer else {
             Shortcut::ColumnCache.reached_if(true);
             self.rest.start = request.end;
             return kept
                 .map(|(_, page)| Some(page))
                 .ok_or_else(|| SqlError::internal("a page is unchanged that nobody has"));
         };
+        let has_large_values = page.rows.iter().any(|row| has_references(&row.value));
+        let is_wanted = |id| self.columns.iter().any(|column| column.id == id);
+        if Box::pin(self.large_values.complete(&running.transaction, &request, &mut page, &is_wanted)).await? {
+            // The page may be cut short, and its values would crowd the cache.
+            validator = None;
+        }
+        let Page { rows, resume } = page;
         self.rest.start = resume.map_or(request.end, |rest| rest.start);
 
         let (unasked_keys, unasked): (Vec<_>, Vec<_>) = match former {
-            _ if validator.is_none() || !cache.has_room() => Default::default(),
+            _ if validator.is_none() || has_large_values || !cache.has_room() => Default::default(),
             None => self.unasked_columns().filter(|(_, column)| is_cheap(column)).unzip(),
             Some(former) if Some(former.validator) == validator => {
                 self.unasked_columns().filter(|(key, _)| !former.columns.contains_key(key)).unzip()

@@ -16,6 +16,7 @@ use sql_context::interrupt::guarded;
 use sql_context::memory::PIECE_BYTES;
 use sql_error::stack::level_async;
 use sql_plan::physical::{PhysicalNode, PhysicalPlan, Probe, Scan, SetOperation};
+use sql_storage::out_of_line::missing_values;
 use sql_types::Datum;
 use txn::LockStrength;
 
@@ -284,6 +285,10 @@ impl<'a, 'p> Prefetch<'a, 'p> {
             let codec = scan::codec_of(scan, |id| columns.contains(id));
             let pages = keyed.iter().flat_map(|(row, key)| cache.page(key).iter().map(move |stored| (row, stored)));
             for (row, stored) in pages {
+                // Large values are not loaded for a prediction.
+                if !missing_values(&stored.value, |id| codec.has_column(id))?.is_empty() {
+                    continue;
+                }
                 codec.decode_into(&stored.value, &mut self.run.row[scan.first..])?;
                 if !found.push(row, columns, &self.run.row) {
                     break;

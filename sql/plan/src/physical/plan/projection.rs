@@ -36,6 +36,15 @@ impl Projection {
     }
 }
 
+impl QueryPlan {
+    /// Whether a projection uses the value at a position of its input rows, or a RETURNING list one of the written rows.
+    pub fn reads_input(&self, position: usize) -> bool {
+        let (computed, leaf) = self.root.unmapped();
+        let mut exprs = computed.iter().map(|(_, value)| value).chain(&self.outputs);
+        leaf.columns.get(position).is_some_and(|input| exprs.any(|expr| expr.uses(|id| id == *input)))
+    }
+}
+
 impl PhysicalPlan {
     /// Its computed columns if it is a map, and the operator below them.
     pub fn unmapped(&self) -> (&[(ColumnId, Expr)], &PhysicalPlan) {

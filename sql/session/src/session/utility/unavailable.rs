@@ -25,11 +25,15 @@ pub(super) async fn rows(shared: &Shared, session: &SessionBase) -> Result<Vec<R
     for table in catalog.tables().filter(|table| !table.is_plain_view() && !catalog.is_temporary(table.schema_id)) {
         let schema = catalog.schema_by_id(table.schema_id);
         let Some(database) = schema.and_then(|schema| catalog.database_by_id(schema.database_id)) else { continue };
-        for index in table.all_indexes() {
-            let (start, end) = table.index_span(index);
+        let spans = table.all_indexes().flat_map(|index| table.stored_spans(index).map(move |span| (index, span)));
+        for (index, (start, end)) in spans {
             let first = ranges.partition_point(|range| !range.end.is_empty() && range.end <= start);
             for (_, names) in ranges.iter().zip(&mut contents).skip(first).take_while(|(range, _)| range.start < end) {
-                names.push([&database.name, &table.name, &index.name].map(|name| Datum::Text(name.clone())));
+                let named = [&database.name, &table.name, &index.name].map(|name| Datum::Text(name.clone()));
+                // The range may hold both the rows and their large values.
+                if names.last() != Some(&named) {
+                    names.push(named);
+                }
             }
         }
     }
