@@ -53,6 +53,58 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
     Ok(())
 }
 
+#[tokio::test]
+async fn large_values_are_in_backups_templates_and_history() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let admin = node.connect().await?;
+    rows(&admin, "CREATE DATABASE shop").await?;
+
+    let shop = node.connect_to("shop").await?;
+    let contents = "SELECT k, n, md5(body) FROM (SELECT k, n, body FROM copied UNION ALL SELECT -k, n, body FROM rebuilt) t ORDER BY k";
+    // The OIDs in the second table are translated, so its rows are decoded.
+    rows(&shop, "CREATE TABLE copied (k int PRIMARY KEY, n int, body text)").await?;
+    rows(&shop, "CREATE TABLE rebuilt (LIKE copied INCLUDING ALL, link regclass DEFAULT 'copied')").await?;
+    for table in ["copied", "rebuilt"] {
+        let fill =
+            format!("INSERT INTO {table} SELECT g, 0, repeat(md5(g::text), 100 * g) FROM generate_series(1, 20) g");
+        rows(&shop, &fill).await?;
+    }
+    // These rows hash to other partitions under their new OIDs, so any update moves them.
+    rows(&shop, "CREATE TABLE hashed (link regclass, n int, body text) PARTITION BY HASH (link)").await?;
+    for part in 0..8 {
+        let table = format!("CREATE TABLE h{part} PARTITION OF hashed FOR VALUES WITH (MODULUS 8, REMAINDER {part})");
+        rows(&shop, &table).await?;
+    }
+    rows(&shop, "INSERT INTO hashed SELECT ('h' || g)::regclass, 0, repeat('x', 9000) FROM generate_series(0, 7) g")
+        .await?;
+    let (first, time) = (rows(&shop, contents).await?, rows(&shop, "SELECT clock_timestamp()").await?.concat());
+    rows(&admin, &format!("BACKUP DATABASE shop INTO {COLLECTION}")).await?;
+
+    for table in ["copied", "rebuilt"] {
+        let changes = format!("UPDATE {table} SET n = 1; UPDATE {table} SET body = reverse(body) WHERE k % 3 = 0");
+        rows(&shop, &format!("{changes}; DELETE FROM {table} WHERE k = 10")).await?;
+    }
+    let second = rows(&shop, contents).await?;
+    assert_eq!(rows(&shop, &format!("BEGIN AS OF SYSTEM TIME '{time}'; {contents}; COMMIT")).await?, first);
+    rows(&admin, &format!("BACKUP DATABASE shop INTO LATEST IN {COLLECTION} WITH verify_restore")).await?;
+    drop(shop);
+
+    rows(&admin, &format!("RESTORE DATABASE shop FROM LATEST IN {COLLECTION} WITH new_db_name = 'restored'")).await?;
+    rows(&admin, "CREATE DATABASE cloned TEMPLATE restored").await?;
+    for database in ["restored", "cloned"] {
+        let client = node.connect_to(database).await?;
+        assert_eq!(rows(&client, contents).await?, second, "{database}");
+        assert_eq!(rows(&client, "UPDATE hashed SET n = n; SELECT sum(length(body)) FROM hashed").await?, ["72000"]);
+        assert_eq!(
+            rows(&client, "CHECK TABLE hashed; CHECK TABLE copied; CHECK TABLE rebuilt").await?,
+            [""; 0],
+            "{database}"
+        );
+    }
+    Ok(())
+}
+
 /// Runs lines of the form `databases: statements => rows`. A result that starts with `…` is only a part of the rows.
 #[tokio::test]
 #[ignore = "slow"]

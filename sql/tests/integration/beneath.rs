@@ -109,6 +109,27 @@ fn zones_follow_their_tables_and_indexes() {
 }
 
 #[test]
+fn large_values_have_the_zones_of_their_rows_and_are_cleared_with_them() {
+    in_runtime(async {
+        let mut both = Both::start().await;
+        both.run("CREATE TABLE t (k int PRIMARY KEY, v text)").await;
+        both.run("ALTER TABLE t PARTITION BY LIST (k) (PARTITION one VALUES IN (1))").await;
+        both.run("ALTER INDEX t_pkey CONFIGURE ZONE USING num_replicas = 5").await;
+        both.run("ALTER PARTITION one OF TABLE t CONFIGURE ZONE USING num_replicas = 7").await;
+        both.run("INSERT INTO t SELECT g, repeat('x', 10000) FROM generate_series(1, 2) g").await;
+        assert_eq!(both.replicas().await, [7, 5, 7, 5]);
+
+        both.run("TRUNCATE t").await;
+        let cleared = async {
+            while !both.stored().await.is_empty() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), cleared).await.expect("its values go");
+    });
+}
+
+#[test]
 fn check_table_names_each_row_that_is_damaged() {
     in_runtime(async {
         let mut both = Both::start().await;
