@@ -71,7 +71,8 @@ async fn large_values_are_in_backups_templates_and_history() -> Result<()> {
         rows(&shop, &fill).await?;
     }
     // These rows hash to other partitions under their new OIDs, so any update moves them.
-    rows(&shop, "CREATE TABLE hashed (link regclass, n int, body text) PARTITION BY HASH (link)").await?;
+    rows(&shop, "CREATE TABLE hashed (link regclass, n int, body text) PARTITION BY HASH ((link::oid::bigint))")
+        .await?;
     for part in 0..8 {
         let table = format!("CREATE TABLE h{part} PARTITION OF hashed FOR VALUES WITH (MODULUS 8, REMAINDER {part})");
         rows(&shop, &table).await?;

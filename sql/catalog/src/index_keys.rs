@@ -20,6 +20,12 @@ use super::IndexDescriptor;
 /// No index has an ID with this bit, so it can name the span of an index's large values.
 const LARGE_VALUES_BIT: u32 = 1 << 31;
 
+/// The span of an index's entries, `[start, end)`.
+pub fn index_span(table_id: u32, index_id: u32) -> (Bytes, Bytes) {
+    let (table, index) = (u64::from(table_id), u64::from(index_id));
+    (kv_types::keys::index_prefix(table, index).into(), kv_types::keys::index_prefix(table, index + 1).into())
+}
+
 /// The ID in the keys of a primary index's large values.
 pub fn large_values_id(index_id: u32) -> u32 {
     index_id | LARGE_VALUES_BIT
@@ -62,7 +68,7 @@ impl IndexKeys {
 
     /// Their span, `[start, end)`.
     pub fn span(self) -> (Bytes, Bytes) {
-        crate::index_span(self.table_id, self.index_id)
+        index_span(self.table_id, self.index_id)
     }
 
     /// What all of them begin with.

@@ -121,7 +121,7 @@ pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};
-pub use index_keys::{IndexKeys, large_values_id, owning_index_id};
+pub use index_keys::{IndexKeys, index_span, large_values_id, owning_index_id};
 pub use key_comparison::{KeyComparison, KeySide};
 pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key, version_key};
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
@@ -132,7 +132,7 @@ pub use sql_extensions::{Extension, Member as ExtensionMember};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
 };
-pub use table::{RowRegion, Table, index_span};
+pub use table::{RowRegion, Table};
 pub use write_path::WritePath;
 
 pub use deadlock::describe_transaction;

@@ -7,7 +7,7 @@ use sql_context::names::is_named;
 use sql_storage::{KeyColumn, RowCodec, StoredColumn, encode_key};
 use sql_types::{Datum, PgType, TypeSettings, parse_text};
 
-use super::{IndexDescriptor, IndexKeys, TableDescriptor};
+use super::{IndexDescriptor, IndexKeys, TableDescriptor, index_span};
 
 /// A table as of one version of its descriptor. The descriptor's fields are reached through [`std::ops::Deref`].
 #[derive(Debug)]
@@ -157,12 +157,6 @@ impl Table {
         let id = u64::from(self.descriptor.id);
         (kv_types::keys::table_prefix(id).into(), kv_types::keys::table_prefix(id + 1).into())
     }
-}
-
-/// The span of an index's entries, `[start, end)`.
-pub fn index_span(table_id: u32, index_id: u32) -> (Bytes, Bytes) {
-    let (table, index) = (u64::from(table_id), u64::from(index_id));
-    (kv_types::keys::index_prefix(table, index).into(), kv_types::keys::index_prefix(table, index + 1).into())
 }
 
 fn positions(descriptor: &TableDescriptor, index: &IndexDescriptor) -> Vec<usize> {

@@ -20,8 +20,10 @@ use ring::digest::{SHA256, digest};
 use shortcuts::Shortcut;
 use sql_catalog::{Table, large_values_id};
 use sql_error::SqlError;
-use sql_storage::out_of_line::{DIGEST_BYTES, has_references, variable_length_values, whole_bytes, with_references};
-pub use sql_storage::out_of_line::{Reference, missing_values};
+pub use sql_storage::out_of_line::Reference;
+use sql_storage::out_of_line::{
+    DIGEST_BYTES, has_references, missing_values, variable_length_values, whole_bytes, with_references,
+};
 use txn::Transaction;
 
 pub use self::bulk::ValueLoad;
@@ -37,12 +39,22 @@ const OUT_OF_LINE_BYTES_MIN: usize = 8 << 10;
 ///
 /// # Panics
 /// If the row's key is not in an index.
-pub fn value_key(row_key: &[u8], column_id: u32) -> Bytes {
+pub(crate) fn value_key(row_key: &[u8], column_id: u32) -> Bytes {
     let (table_id, index_id, columns) = kv_types::keys::decode_index_prefix(row_key).expect("the key is in an index");
     let mut key = kv_types::keys::index_prefix(table_id, large_values_id(index_id as u32).into());
     key.extend_from_slice(columns);
     key.extend_from_slice(&column_id.to_be_bytes());
     key.into()
+}
+
+/// The wanted values that a stored row lacks, and their keys.
+///
+/// # Errors
+/// XX001 if it is not a row.
+pub fn missing_keys(key: &[u8], row: &[u8], is_wanted: Wanted<'_>) -> Result<(Vec<Reference>, Vec<Bytes>), SqlError> {
+    let missing = missing_values(row, is_wanted)?;
+    let keys = missing.iter().map(|reference| value_key(key, reference.column_id)).collect();
+    Ok((missing, keys))
 }
 
 /// The writes that go with a row's entry.

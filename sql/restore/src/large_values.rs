@@ -8,7 +8,7 @@ use bytes::Bytes;
 use sql_backup::{Access, Node, Piece, Rows, Snapshot, Store};
 use sql_catalog::{IndexKeys, TableDescriptor};
 use sql_error::SqlError;
-use sql_execute::large_values::{missing_values, value_key, with_stored_values};
+use sql_execute::large_values::{missing_keys, with_stored_values};
 
 /// A cursor over the large values of one table.
 pub(crate) struct BackedUpValues<'a> {
@@ -35,14 +35,14 @@ impl<'a> BackedUpValues<'a> {
 
     /// A row with its values; `None` if it has them all. REQUIRES: rows are given in key order.
     pub async fn complete(&mut self, key: &[u8], row: &[u8]) -> Result<Option<Bytes>, SqlError> {
-        let missing = missing_values(row, |_| true)?;
+        let (missing, keys) = missing_keys(key, row, &|_| true)?;
         if missing.is_empty() {
             return Ok(None);
         }
 
         let mut stored = Vec::new();
-        for reference in &missing {
-            stored.push(self.seek(&value_key(key, reference.column_id)).await?);
+        for key in &keys {
+            stored.push(self.seek(key).await?);
         }
         with_stored_values(row, &missing, &stored).map(Some)
     }

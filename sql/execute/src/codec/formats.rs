@@ -73,7 +73,7 @@ fn a_row_with_a_large_value() {
     golden.bytes("start of the value", &values[0].value[..20]);
     assert!(decode_row(&table, &entry.value).is_err(), "a value that is not loaded has no default");
 
-    let missing = crate::large_values::missing_values(&entry.value, |_| true).unwrap();
+    let missing = sql_storage::out_of_line::missing_values(&entry.value, |_| true).unwrap();
     let load = |stored| crate::large_values::with_stored_values(&entry.value, &missing, &[stored]);
     assert_eq!(decode_row(&table, &load(Some(values[0].value.clone())).unwrap()).unwrap(), row);
     assert_eq!(load(None).unwrap_err().code, code::DATA_CORRUPTED);

@@ -19,7 +19,7 @@ use super::batching::is_row_error;
 use super::held_rows::{HeldRows, check_unchanged};
 use super::pending::Pending;
 use super::rules::{Admission, Rules};
-use super::writer::{Entries, Replacement, Writer};
+use super::writer::{Deletion, Entries, Replacement, Writer};
 use crate::Running;
 use crate::codec::{located_key, row_key};
 use crate::large_values::{Reference, ValueLoader, decode_present};
@@ -269,7 +269,7 @@ impl RowChange {
             match new {
                 _ if !is_stored => {}
                 Some(new) => changes.push(Replacement { key, old, large, new }),
-                None => deleted.push(Found { key, old, large, values: Vec::new() }),
+                None => deleted.push(Deletion { key, old, large }),
             }
         }
         if !deleted.is_empty() {

@@ -13,13 +13,12 @@ use sql_stats::Counter;
 use sql_types::Datum;
 
 use self::entries::{Claim, changes_index, first_repeated, writes_of};
-pub(super) use self::entries::{Entries, Replacement};
+pub(super) use self::entries::{Deletion, Entries, Replacement};
 use super::bulk_load::BulkLoad;
 use super::exclusion::{note_new_entry, unique_violation};
 use super::foreign_key::{KeyEvents, offer_to_referrers};
 use super::pending::Pending;
 use super::references::look_up;
-use super::row_change::Found;
 use super::rules::Rules;
 use super::shadow;
 use super::triggers::Turn;
@@ -135,7 +134,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Deletes rows.
-    pub(super) async fn delete(&mut self, rows: &mut [Found]) -> Result<(), SqlError> {
+    pub(super) async fn delete(&mut self, rows: &mut [Deletion]) -> Result<(), SqlError> {
         if self.rules.has_virtual_columns() {
             let rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
             self.rules.recompute_old(self.running, rows).await?;
@@ -143,7 +142,7 @@ impl<'a> Writer<'a> {
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         self.count(Counter::Deleted, rows.len());
-        for Found { key, old, large, .. } in &*rows {
+        for Deletion { key, old, large } in &*rows {
             self.delete_row(key, old, large, None, &key_events).await?;
         }
         Ok(())

@@ -8,7 +8,7 @@ use sql_storage::out_of_line::{Reference, has_references, missing_values, with_v
 use sql_types::Datum;
 use txn::{GetOptions, KeyValue, OwnWrites, ReadKind, Transaction};
 
-use super::value_key;
+use super::missing_keys;
 
 /// Selects columns by their IDs.
 pub type Wanted<'a> = &'a (dyn Fn(u32) -> bool + Sync);
@@ -57,8 +57,8 @@ impl<'a> ValueLoader<'a> {
         let mut lacking = Vec::new();
         let mut keys = Vec::new();
         for row in rows {
-            let missing = missing_values(&row.value, is_wanted)?;
-            keys.extend(missing.iter().map(|reference| value_key(&row.key, reference.column_id)));
+            let (missing, own_keys) = missing_keys(&row.key, &row.value, is_wanted)?;
+            keys.extend(own_keys);
             if !missing.is_empty() {
                 lacking.push((row, missing));
             }

@@ -25,6 +25,14 @@ pub(in crate::dml) struct Replacement {
     pub new: Row,
 }
 
+/// A row that is deleted.
+pub(in crate::dml) struct Deletion {
+    pub key: Bytes,
+    pub old: Row,
+    /// Its out-of-line values.
+    pub large: Vec<Reference>,
+}
+
 /// The writes of a batch, before any is made.
 #[derive(Default)]
 pub(in crate::dml) struct Entries<'r> {
