@@ -68,6 +68,8 @@ shortcuts! {
     // Storage
     /// A span with much garbage is compacted, to return its disk space.
     SpaceReclamation = "space-reclamation",
+    /// A scan seeks with an iterator that an earlier scan of the same index has left.
+    ReusedIterators = "reused-iterators",
 
     // The catalog cache
     /// A node reads only the objects that have changed since its version.

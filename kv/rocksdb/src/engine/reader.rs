@@ -2,6 +2,9 @@
 //!
 //! A lookup of a row seeks with an iterator that the snapshot keeps for the next one. Filters then skip the files that lack the row,
 //! and ascending lookups find their block already decoded. Such an iterator would miss keys in a scan, so cursors use total order.
+//! They [reuse](reused) their iterators too.
+
+mod reused;
 
 use std::sync::Arc;
 
@@ -10,12 +13,14 @@ use kv_engine::{Cursor, EngineError, Head, Reader};
 use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIterator, ReadOptions, Snapshot};
 
+use self::reused::{IndexIterator, ReusedCursor};
 use super::database::{Database, Family};
 use super::options::prefix_len;
 
 pub(super) struct RocksReader {
     // Fields drop in order. Each of these borrows from those below it, whatever its lifetime says.
     idle_iterators: Mutex<Vec<DBRawIterator<'static>>>,
+    idle_scans: Mutex<Vec<IndexIterator>>,
     options: ReadOptions,
     snapshot: Snapshot<'static>,
     rocksdb: &'static DB,
@@ -28,13 +33,26 @@ impl RocksReader {
         // with this lifetime.
         let rocksdb: &'static DB = unsafe { &*std::ptr::from_ref(&database.rocksdb) };
         let snapshot = rocksdb.snapshot();
-        RocksReader { idle_iterators: Mutex::default(), options: read_options(&snapshot), snapshot, rocksdb, database }
+        RocksReader {
+            idle_iterators: Mutex::default(),
+            idle_scans: Mutex::default(),
+            options: read_options(&snapshot),
+            snapshot,
+            rocksdb,
+            database,
+        }
     }
 
     fn lookup_iterator(&self) -> DBRawIterator<'static> {
         let mut options = read_options(&self.snapshot);
         options.set_prefix_same_as_start(true);
         self.rocksdb.raw_iterator_cf_opt(self.database.family(Family::Rows), options)
+    }
+
+    fn bounded_cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> RocksCursor<'_> {
+        let mut parts = Family::split(start, end).map(|(family, start, end)| self.span_iterator(family, start, end));
+        let (iterator, rest) = if reverse { (parts.next_back(), parts.next()) } else { (parts.next(), parts.next()) };
+        RocksCursor { database: &self.database, iterator, rest, reverse, has_started: false }
     }
 
     fn span_iterator(&self, family: Family, start: &[u8], end: &[u8]) -> DBRawIterator<'_> {
@@ -86,9 +104,10 @@ impl Reader for RocksReader {
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
-        let mut parts = Family::split(start, end).map(|(family, start, end)| self.span_iterator(family, start, end));
-        let (iterator, rest) = if reverse { (parts.next_back(), parts.next()) } else { (parts.next(), parts.next()) };
-        Box::new(RocksCursor { database: &self.database, iterator, rest, reverse, has_started: false })
+        match (!reverse).then(|| ReusedCursor::new(self, start, end)).flatten() {
+            Some(cursor) => Box::new(cursor),
+            None => Box::new(self.bounded_cursor(start, end, reverse)),
+        }
     }
 }
 

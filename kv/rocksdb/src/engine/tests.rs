@@ -217,3 +217,37 @@ fn an_encrypted_store_opens_with_zeros_at_the_end_of_its_journal_and_manifest() 
     assert!(format!("{:?}", open(None).err().unwrap()).contains("it is encrypted"));
     assert_eq!(collect(&*open(Some(&store_key)).unwrap().snapshot(), b"", b"", false).len(), 8 << 10);
 }
+
+#[test]
+fn reused_iterators_return_exactly_their_spans_across_runs_of_tombstones() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, random) = (open_in(directory.path()), Random::from_seed(1));
+    let key =
+        |index: u64, row: u64| [keys::index_prefix(7, index), format!("{row:04}").into_bytes(), vec![0, 1]].concat();
+    let is_live = |row: &u64| row / 100 % 3 != 1 && !row.is_multiple_of(7);
+
+    for deletes in [false, true] {
+        let mut batch = WriteBatch::new();
+        for (index, row) in (1..=3).flat_map(|index| (0..1_000).map(move |row| (index, row))) {
+            match deletes {
+                false => batch.put(key(index, row), row.to_string()),
+                true if !is_live(&row) => batch.delete(key(index, row)),
+                true => {}
+            }
+        }
+        engine.write(batch).unwrap();
+    }
+
+    let reader = engine.snapshot();
+    for _ in 0..500 {
+        let (index, start) = (random.range(1, 4), random.range(0, 1_000));
+        let end = (start + random.range(1, 400)).min(1_000);
+        let mut cursor = reader.cursor(&key(index, start), &key(index, end), false);
+        // Some cursors are dropped early, and leave their iterators in the middle.
+        let wanted = random.range(1, 500) as usize;
+        for row in (start..end).filter(is_live).map(Some).chain([None]).take(wanted) {
+            let found = cursor.advance().unwrap().then(|| (cursor.key().to_vec(), cursor.value().to_vec()));
+            assert_eq!(found, row.map(|row| (key(index, row), row.to_string().into_bytes())));
+        }
+    }
+}
