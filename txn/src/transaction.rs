@@ -39,6 +39,7 @@ mod leaf;
 mod leased;
 mod local;
 mod lock;
+mod multi_scan;
 mod nested;
 mod read;
 mod refresh;

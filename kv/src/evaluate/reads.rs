@@ -75,8 +75,14 @@ impl Evaluation<'_> {
             return self.unchanged(scan, cached);
         }
         let left = |limit: u64, used: u64| if limit == 0 { 0 } else { limit - used };
-        let limits =
-            ScanLimits { max_rows: left(header.max_rows, self.rows), max_bytes: left(header.max_bytes, self.bytes) };
+        let least = |shared: u64, own: u64| match (shared, if header.max_bytes > 0 { own } else { 0 }) {
+            (0, limit) | (limit, 0) => limit,
+            (shared, own) => shared.min(own),
+        };
+        let limits = ScanLimits {
+            max_rows: least(left(header.max_rows, self.rows), scan.max_rows),
+            max_bytes: least(left(header.max_bytes, self.bytes), scan.max_bytes),
+        };
         let mut found = mvcc::scan(&self.overlay, &scan.start, &scan.end, scan.reverse, &self.read_at(), limits)?;
         if header.max_bytes > 0 {
             end_before_intents(&mut found, scan);

@@ -25,7 +25,8 @@ fn requests() {
         Get { key: blob(), lock: LockStrength::KeyShare.into() }
         Scan {
             start: blob(), end: blob(), reverse: true, lock: LockStrength::KeyShare.into(), wants_validator: true,
-            cached: Some(Box::<Validator>::default()), export: Some(Box::<Export>::default()),
+            cached: Some(Box::<Validator>::default()), export: Some(Box::<Export>::default()), max_rows: U64,
+            max_bytes: U64,
         }
         Put {
             key: blob(), value: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP),

@@ -192,6 +192,8 @@ shortcuts! {
     MergedSpans = "merged-spans",
     /// Adjacent index lookups share one scan.
     SharedScans = "shared-scans",
+    /// The scans of many index lookups share one request.
+    ScanBatches = "scan-batches",
     /// The index lookups of many outer rows are prefetched together.
     LookupBatches = "lookup-batches",
     /// Repeated index lookups give way to a hash table of the whole input.

@@ -13,7 +13,6 @@
 mod announcement;
 mod claim;
 mod parent;
-mod search;
 mod verify;
 
 use std::sync::Arc;

@@ -315,7 +315,8 @@ impl Transaction {
                 let (Span { start, end }, cached) = (whole.clone(), cached.map(Box::new));
                 let (reverse, lock) = (request.reverse, request.lock as i32);
                 vec![
-                    RequestKind::Scan(Scan { start, end, reverse, lock, wants_validator, cached, export: None }).into(),
+                    RequestKind::Scan(Scan { start, end, reverse, lock, wants_validator, cached, ..Scan::default() })
+                        .into(),
                 ]
             };
             let spills = self.state.lock().spills;
@@ -535,7 +536,7 @@ pub(super) fn is_found(answer: &Response) -> bool {
 }
 
 /// Has the ranges show the transaction's own intents as of one of its writes, where there is one given.
-fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
+pub(super) fn see_through(header: &mut BatchHeader, sequence: Option<u32>) {
     if let (Some(txn), Some(sequence)) = (&mut header.txn, sequence) {
         txn.sequence = sequence;
     }

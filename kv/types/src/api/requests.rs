@@ -231,6 +231,13 @@ pub struct Scan {
     /// Return versions instead of rows.
     #[prost(message, optional, boxed, tag = "7")]
     pub export: Option<Box<Export>>,
+    /// Ends this scan's page after so many rows; 0 for no limit. Only heeded in a batch with a limit on bytes. A scan over
+    /// several ranges may return more. Requires cluster version 6.
+    #[prost(uint64, tag = "8")]
+    pub max_rows: u64,
+    /// The same for the bytes of its keys and values.
+    #[prost(uint64, tag = "9")]
+    pub max_bytes: u64,
 }
 
 /// See [`RequestKind::Put`].

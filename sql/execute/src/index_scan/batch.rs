@@ -6,19 +6,20 @@
 //!   requests   [────────────)      [──)      [───────────)
 //! ```
 //!
-//! Spans that touch or overlap share a scan. A gap is never read, because that would conflict with its writers.
+//! Spans that touch or overlap share a scan. A gap is never read, because that would conflict with its writers. The other
+//! spans share a request.
 
 use futures::future::try_join_all;
 use shortcuts::Shortcut;
 use sql_error::SqlError;
-use txn::{KeyValue, Page, ReadKind, ScanRequest, Span, Transaction};
+use txn::{KeyValue, Page, ReadKind, ScanRequest, Transaction};
 
 use super::{Bucket, IndexScan};
 
 /// The most concurrent requests.
 const REQUESTS_MAX: usize = 128;
 
-/// The most spans in one request of a constraint check.
+/// The most spans in one request.
 const SEARCHED_SPANS_MAX: usize = 1024;
 
 /// Fewer spans than this are read separately: a shared scan that ends early costs another round.
@@ -34,6 +35,8 @@ pub(crate) struct BatchLimits {
     pub span_bytes: u64,
     /// No further requests start after this much was read.
     pub total_bytes: u64,
+    /// Whether the ranges can limit the page of each span in a request.
+    pub can_limit_spans: bool,
 }
 
 /// One request, and the buckets that it serves.
@@ -59,11 +62,13 @@ pub(crate) async fn fill_together(
         if is_shared {
             buckets.sort_by(|one, other| one.start().cmp(other.start()));
         }
+        let groups = group(&mut buckets, is_shared);
+        let is_batched = limits.can_limit_spans && groups.len() > 1 && Shortcut::ScanBatches.is_taken();
         let (mut searched, mut scanned): (Vec<_>, Vec<_>) =
-            group(&mut buckets, is_shared).into_iter().partition(Group::is_search);
+            groups.into_iter().partition(|group| group.is_search() || (is_batched && group.members.len() == 1));
         for groups in searched.chunks_mut(SEARCHED_SPANS_MAX) {
             let Some(room @ 1..) = limits.total_bytes.checked_sub(bytes) else { return Ok(rows) };
-            let (found_rows, found_bytes) = Box::pin(search(groups, transaction, room)).await?;
+            let (found_rows, found_bytes) = Box::pin(scan_together(groups, transaction, limits, room)).await?;
             rows += found_rows;
             bytes += found_bytes;
         }
@@ -109,28 +114,40 @@ fn group<'a, 'b>(mut buckets: &'a mut [&'b mut Bucket], is_shared: bool) -> Vec<
     groups
 }
 
-/// Reads [searches](Group::is_search) with one request. Returns the number of rows and bytes.
-async fn search(
+/// Reads groups of one member with one request, or with several if they lie in very many ranges. Returns the number of rows and
+/// bytes.
+async fn scan_together(
     groups: &mut [Group<'_, '_>],
     transaction: &Transaction,
+    limits: BatchLimits,
     max_bytes: u64,
 ) -> Result<(usize, u64), SqlError> {
-    let span = |group: &Group<'_, '_>| Span { start: group.request.start.clone(), end: group.request.end.clone() };
-    let spans = Vec::from_iter(groups.iter().map(span));
-    let pages = transaction.search_spans(&spans, ReadKind::Constraint, false, max_bytes).await?;
-
     let (mut rows, mut bytes) = (0, 0);
-    for (group, page) in groups.iter_mut().zip(pages) {
-        rows += page.rows.len();
-        bytes += page.rows.iter().map(size).sum::<u64>();
-        group.members[0].rows = page.rows.into();
-        group.members[0].rest = page.resume.map(|rest| group.request.clone().resumed(rest));
+    let mut waiting = Vec::from_iter(groups);
+    while !waiting.is_empty() && bytes < max_bytes {
+        let scan_of = |group: &Group<'_, '_>| {
+            let (max_rows, max_bytes) = if group.is_search() { (0, 0) } else { (limits.span_rows, limits.span_bytes) };
+            ScanRequest { max_rows, max_bytes, ..group.request.clone() }
+        };
+        let scans = Vec::from_iter(waiting.iter().map(|group| scan_of(group)));
+        let pages = transaction.scan_many(&scans, max_bytes - bytes).await?;
+
+        for (group, page) in waiting.iter_mut().zip(pages) {
+            rows += page.rows.len();
+            bytes += page.rows.iter().map(size).sum::<u64>();
+            group.members[0].rows = page.rows.into();
+            group.members[0].rest = page.resume.map(|rest| group.request.clone().resumed(rest));
+            if let Some(rest) = &group.members[0].rest {
+                group.request = rest.clone();
+            }
+        }
+        waiting.retain(|group| group.members[0].needs_page());
     }
     Ok((rows, bytes))
 }
 
 impl Group<'_, '_> {
-    /// Whether it is a single span of a constraint check. Those have no row limit, so many can share a request.
+    /// Whether it is a single span of a constraint check. Those have no row limit, so they share requests at any cluster version.
     fn is_search(&self) -> bool {
         self.members.len() == 1 && self.request.kind == ReadKind::Constraint && !self.request.reverse
     }
