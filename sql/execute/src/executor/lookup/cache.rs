@@ -3,11 +3,11 @@
 //! An entry is keyed by the values that its spans were computed from. A wrong prediction therefore wastes a read, and
 //! cannot change a result.
 
-use kv_types::version::Feature;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_context::memory::{Account, PIECE_BYTES};
 use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::pack;
