@@ -41,6 +41,8 @@ clock::mutants! {
     LeaseSequenceIgnored = "lease-sequence-ignored",
     /// A snapshot is installed over a range whose split is still to be applied.
     SnapshotOverSplit = "snapshot-over-split",
+    /// The rows of a snapshot are written into place without a record, so nobody clears them if it is not finished.
+    PartialSnapshotUnrecorded = "partial-snapshot-unrecorded",
     /// A split leaves the data of its right side over where a replica of that is just coming into being by a message.
     SplitPassesStarting = "split-passes-starting",
     /// Locking reads take no lock, and do not look for newer versions.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   snapshot begun ──▶ incoming ── switched to ──▶ held by its replica
+//!                               ── given up after rows were written ──▶ left over
 //!   held by a replica ── split applied ──▶ left │ right: its replica's, or left over
 //!                     ── merged ──▶ its left neighbour's
 //!                     ── replica destroyed ──▶ clearing ┐
@@ -63,8 +64,11 @@ impl Drop for Starting<'_> {
 #[derive(Debug, Default)]
 struct State {
     ranges: BTreeMap<u64, Claim>,
-    /// Right sides of splits that have no replica here, by range ID. Not even the range itself may be installed over them.
+    /// Right sides of splits that have no replica here, and unfinished snapshots, by range ID. Not even the range itself may be
+    /// installed over them.
     leftovers: BTreeMap<u64, KeySpan>,
+    /// The snapshots that write their rows into place, by range ID. Their spans are among the leftovers until they are switched to.
+    reservations: BTreeMap<u64, u64>,
     /// Right sides whose state a split is about to write.
     births: BTreeSet<u64>,
 }
@@ -138,11 +142,18 @@ impl State {
         });
         let leftovers = self.leftovers.iter().filter(|(_, left)| left.overlaps(span));
         let left = leftovers.map(|(other, _)| {
-            format!(
-                "range {range_id} overlaps what a split left over of range {other}, which is still being cleared here"
-            )
+            format!("range {range_id} overlaps what is left over of range {other}, which is still being cleared here")
         });
         claimed.chain(left).next()
+    }
+
+    /// Returns whether the snapshot had a reservation.
+    fn end_reservation(&mut self, range_id: u64, install_id: u64) -> bool {
+        let is_reserved = self.reservations.get(&range_id) == Some(&install_id);
+        if is_reserved {
+            self.reservations.remove(&range_id);
+        }
+        is_reserved
     }
 
     fn is_starting(&self, range_id: u64) -> bool {
@@ -330,6 +341,27 @@ impl Claims {
         Ok(())
     }
 
+    /// Makes the span of a snapshot a leftover, so that it stays claimed whatever becomes of the replica. Returns `false` if the replica
+    /// has data, or the snapshot has lost its claim.
+    pub fn reserve(&self, range_id: u64, install_id: u64) -> bool {
+        let mut state = self.state.lock();
+        let claim =
+            state.ranges.get(&range_id).filter(|claim| claim.stage != Stage::Clearing && claim.spans.is_empty());
+        let incoming = claim.and_then(|claim| claim.incoming.as_ref());
+        let Some(span) = incoming.filter(|own| own.install_id == install_id).map(|own| own.span.clone()) else {
+            return false;
+        };
+
+        state.leftovers.insert(range_id, span);
+        state.reservations.insert(range_id, install_id);
+        true
+    }
+
+    /// Ends a reservation. Returns whether its span is still left over, and so must be cleared.
+    pub fn release(&self, range_id: u64, install_id: u64) -> bool {
+        self.state.lock().end_reservation(range_id, install_id)
+    }
+
     /// The snapshot takes the place of what was there, and of the right neighbour that it `subsumes`: all of that is the range's until
     /// [`Claims::installed`].
     ///
@@ -346,7 +378,10 @@ impl Claims {
         if claim.and_then(|claim| claim.incoming.take_if(|incoming| incoming.install_id == install_id)).is_none() {
             return Err(format!("a split of range {range_id} was faster than its snapshot"));
         }
-        if let Some(right) = subsumes {
+        if state.end_reservation(range_id, install_id) {
+            // Nothing can have come in its way.
+            state.leftovers.remove(&range_id);
+        } else if let Some(right) = subsumes {
             state.subsume(range_id, right).ok_or("the range that it has merged is being installed")?;
         } else if !mutation::is(Mutant::SnapshotOverSplit) {
             // It may have counted on a neighbour's span.

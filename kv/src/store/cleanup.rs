@@ -21,7 +21,7 @@ use crate::engine::WriteBatch;
 pub(super) enum Cleanup {
     /// What a removed replica left, as its tombstone says.
     Removal { range_id: u64 },
-    /// The right side of a split.
+    /// The right side of a split, or the rows of an unfinished snapshot.
     Leftover { range_id: u64 },
     /// What was staged of a snapshot.
     Staged { staged: EngineSpan },

@@ -230,6 +230,16 @@ impl InstallHost for Install {
         )
     }
 
+    fn reserve(&self, range_id: u64) -> bool {
+        self.store.claims.reserve(range_id, self.install_id)
+    }
+
+    fn release(&self, range_id: u64) {
+        if self.store.claims.release(range_id, self.install_id) {
+            self.store.begin_cleanup(Cleanup::Leftover { range_id });
+        }
+    }
+
     fn begin_switch(&self, descriptor: &RangeDescriptor) -> Result<Replaced, String> {
         let mut replaced = Replaced { former: self.replica.descriptor(), ..Replaced::default() };
         let right = self.store.subsumed_by(&replaced.former, descriptor);

@@ -232,10 +232,10 @@ impl Tombstone {
     }
 }
 
-/// The right side of a split that has no replica here: its data is still to be cleared.
+/// Data that is still to be cleared: the right side of a split that has no replica here, or the rows of an unfinished snapshot.
 #[derive(Clone, PartialEq, Message)]
 pub struct Leftover {
-    /// The right side.
+    /// The range whose data it is.
     #[prost(message, required, tag = "1")]
     pub descriptor: RangeDescriptor,
 }

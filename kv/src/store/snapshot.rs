@@ -5,6 +5,7 @@
 //!
 //!   sink     first chunk: the span is claimed
 //!            small: kept in memory ─────────────────────▶ one batch: old out, new in
+//!            large, for a replica without data ────────▶ straight into place ([`direct`])
 //!            large: \x01 i <range> z d <install> <n>     staged beside the live data, as it came
 //!                   \x01 i <range> z m                   mark: from here on the switch rolls forward, crash or not
 //!                   old out, new ingested as sorted runs ─▶ record, mark removed ─▶ staging cleared
@@ -24,12 +25,14 @@ use bytes::Bytes;
 use prost::Message;
 use raft_groups::{AppliedState, SnapshotSink, StateMachineError};
 
+use self::direct::DirectInstall;
 use super::data::{self, EngineSpan, Steps};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, Reader, WriteBatch};
 use crate::keys::{self, RangeLocal};
 use crate::replica::{RangeState, ReplicaRecord};
 
+mod direct;
 #[cfg(test)]
 mod formats;
 #[cfg(test)]
@@ -154,6 +157,15 @@ pub(super) trait InstallHost: Send + Sync + 'static {
     /// Claims the span of the data, unless something stands in the way: the sentence says what.
     fn claim(&self, descriptor: &RangeDescriptor) -> Result<(), String>;
 
+    /// Keeps the claimed span for rows that are written before the switch, even if the replica is removed meanwhile. Returns `false`
+    /// if the replica has data, or the claim is gone.
+    fn reserve(&self, _range_id: u64) -> bool {
+        false
+    }
+
+    /// Nothing more is written to the reserved span. Unless the snapshot was switched to, the span is to be cleared.
+    fn release(&self, _range_id: u64) {}
+
     /// The data is about to be replaced: from now on nothing is served from it.
     ///
     /// # Errors
@@ -189,6 +201,7 @@ pub(super) struct SinkState {
     descriptor: Option<RangeDescriptor>,
     kept: WriteBatch,
     kept_bytes: usize,
+    direct: Option<DirectInstall>,
     is_staged: bool,
     /// How many pieces it was staged in.
     pieces: u64,
@@ -197,6 +210,31 @@ pub(super) struct SinkState {
 }
 
 impl RangeSink {
+    /// Moves what is kept in memory to the engine: into place if that is possible, else to the staging area.
+    async fn write_kept(&mut self) -> Result<(), StateMachineError> {
+        if let Some(descriptor) = &self.state.descriptor
+            && !self.state.is_staged
+            && self.state.direct.is_none()
+            && self.host.reserve(self.range_id)
+        {
+            let direct =
+                DirectInstall::new(self.steps.clone(), self.host.clone(), descriptor.clone(), self.batch_bytes);
+            if !direct.begin().await.map_err(StateMachineError::new)? {
+                return Err(StateMachineError::refused("the span holds data of no range, which is cleared first"));
+            }
+            self.state.direct = Some(direct);
+        }
+
+        let written = match &mut self.state.direct {
+            Some(direct) => {
+                self.state.kept_bytes = 0;
+                direct.add(std::mem::take(&mut self.state.kept)).await
+            }
+            None => self.stage().await,
+        };
+        written.map_err(StateMachineError::new)
+    }
+
     /// Moves what is kept in memory to the staging area.
     async fn stage(&mut self) -> Result<(), EngineError> {
         self.state.is_staged = true;
@@ -275,8 +313,8 @@ impl SnapshotSink for RangeSink {
         }
         self.state.kept_bytes += chunk.entries.size_bytes();
         self.state.kept.append(chunk.entries);
-        if self.state.kept_bytes > self.batch_bytes {
-            self.stage().await.map_err(StateMachineError::new)?;
+        if self.state.kept_bytes > self.batch_bytes || self.state.direct.is_some() {
+            self.write_kept().await?;
         }
         Ok(())
     }
@@ -285,7 +323,9 @@ impl SnapshotSink for RangeSink {
         if self.state.descriptor.is_none() {
             return Err(StateMachineError::refused("the snapshot names no range"));
         }
-        if self.state.is_staged {
+        if let Some(direct) = &mut self.state.direct {
+            direct.flush().await.map_err(StateMachineError::new)?;
+        } else if self.state.is_staged {
             self.stage().await.map_err(StateMachineError::new)?;
         }
         Ok(())
@@ -297,7 +337,9 @@ impl SnapshotSink for RangeSink {
         };
         let replaced = self.host.begin_switch(&descriptor).map_err(StateMachineError::refused)?;
         self.state.is_switching = true;
-        if !self.install_at_once(&descriptor, &replaced).await.map_err(StateMachineError::new)? {
+        if let Some(direct) = self.state.direct.take() {
+            direct.finish(self.replica_id, replaced.batch).await.map_err(StateMachineError::new)?;
+        } else if !self.install_at_once(&descriptor, &replaced).await.map_err(StateMachineError::new)? {
             self.install_staged(&descriptor, replaced).await.map_err(StateMachineError::new)?;
         }
         self.steps.sync().await.map_err(StateMachineError::new)?;

@@ -1,6 +1,7 @@
 mod failing;
 mod fixture;
 mod overlap;
+mod partial_snapshots;
 mod removal;
 
 use super::disk::DiskGuard;

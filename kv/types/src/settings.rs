@@ -95,7 +95,7 @@ pub struct Settings {
     pub disk_ballast_bytes: u64,
     /// How often the free room is looked at.
     pub disk_interval_ms: u64,
-    /// Snapshots up to this many bytes are installed in one batch, larger ones are staged.
+    /// Snapshots up to this many bytes are installed in one batch, larger ones as sorted runs.
     pub snapshot_batch_bytes: usize,
     /// How often the replicas of each range are compared, where the cluster does not say; 0 for never.
     pub check_interval_ms: u64,

@@ -28,7 +28,7 @@ fn destroy() -> Work {
 }
 
 /// Sends the snapshot of range 5 until it is taken.
-async fn receive_at_last(store: &Arc<Store>, from: &dyn Engine) {
+pub(super) async fn receive_at_last(store: &Arc<Store>, from: &dyn Engine) {
     for _ in 0..10_000 {
         if receive(store, from, 5).await.is_ok() {
             return;
@@ -133,7 +133,7 @@ fn a_removal_goes_on_after_a_crash() {
 }
 
 /// An engine whose syncs come to nothing, so that all of its batches may be lost.
-struct Unsynced(Arc<MemoryEngine>);
+pub(super) struct Unsynced(pub Arc<MemoryEngine>);
 
 impl Engine for Unsynced {
     fn snapshot(&self) -> Box<dyn crate::engine::Reader> {
