@@ -86,7 +86,11 @@ impl Expr {
         // The most frequent operations, none of which depends on the session.
         match (&self.op, &self.args[..]) {
             (Op::Compare(by), [left, right]) => {
-                let order = compare_sql(&*left.eval_ref(context)?, &*right.eval_ref(context)?);
+                let (left, right) = match left.eval_ref(context) {
+                    Ok(value) => (value, right.eval_ref(context).or_else(|error| right.as_late_date(context, error))?),
+                    Err(error) => (left.as_late_date(context, error)?, right.eval_ref(context)?),
+                };
+                let order = compare_sql(&left, &right);
                 Ok(truth(order.map(|order| by.holds(order))))
             }
             (Op::Arithmetic(operator), [left, right]) if self.ty.base.is_number() => {
@@ -97,6 +101,19 @@ impl Expr {
             }
             _ => self.compute_any(context),
         }
+    }
+
+    /// If the error is that of a date too late to be cast to a timestamp: a value between all timestamps and infinity. PostgreSQL
+    /// compares such a date with a timestamp so, and the planner relies on that comparison not failing.
+    #[cold]
+    fn as_late_date(&self, context: &EvalContext<'_>, error: SqlError) -> Result<Cow<'static, Datum>, SqlError> {
+        let (date, moment): (_, fn(i64) -> Datum) = match (&self.op, &self.args[..], self.ty.base) {
+            (Op::Cast(_), [date], PgType::Timestamp) => (date, Datum::Timestamp),
+            (Op::Cast(_), [date], PgType::TimestampTz) => (date, Datum::TimestampTz),
+            _ => return Err(error),
+        };
+        let is_late = !date.is_volatile() && matches!(date.eval(context), Ok(Datum::Date(1..)));
+        if is_late { Ok(Cow::Owned(moment(i64::MAX - 1))) } else { Err(error) }
     }
 
     #[inline(never)]
