@@ -40,10 +40,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shortcuts::Shortcut;
-use sql_bind::tree::{ColumnId, Cte, CteBody, Expr, Op, Rel, Subquery, SubqueryKind, Traits};
+use sql_bind::tree::{ColumnId, Columns, Cte, CteBody, Expr, Op, Rel, Subquery, SubqueryKind, Traits};
 use sql_error::stack::level;
 
-use crate::logical::Context;
+use crate::logical::{Context, LogicalNode, split_exists};
 use crate::optimizer::{is_simple, optimize};
 use memo::Group;
 use properties::{Required, row_count};
@@ -88,7 +88,7 @@ impl Planner {
             true => Group::of_simple(rel),
             false => self.optimize(rel, &mut outputs),
         };
-        (self.implement(&memo, &mut outputs, usage), outputs, self.subplans.into_inner())
+        (self.implement(&memo, &mut outputs, usage, Vec::new()), outputs, self.subplans.into_inner())
     }
 
     fn subplan(&self, subquery: &Subquery) -> Arc<PhysicalPlan> {
@@ -98,9 +98,32 @@ impl Planner {
 
         let needs_one_row = subquery.kind == SubqueryKind::Exists;
         let usage = Usage { needs_one_row, ..Usage::default() };
-        let planned = Arc::new(self.plan_nested(subquery.rel.clone(), &subquery.columns, usage));
+        let direct = self.plan_nested(subquery.rel.clone(), &subquery.columns, usage);
+        let planned = Arc::new(self.plan_probed(subquery, usage, &direct).unwrap_or(direct));
         self.subplans.borrow_mut().insert(subquery.id, planned.clone());
         planned
+    }
+
+    /// Plans an EXISTS on a join as lookups that give way to a hash table of the join, if they are about as cheap as `direct`.
+    fn plan_probed(&self, subquery: &Subquery, usage: Usage, direct: &PhysicalPlan) -> Option<PhysicalPlan> {
+        const LOOKUP_COST_FACTOR_MAX: f64 = 2.0;
+
+        let (rel, keys) = split_exists(subquery)?;
+        let inner = Columns::from_iter(keys.iter().flat_map(Expr::columns).filter(|id| !subquery.outer.contains(id)));
+        let mut outputs = inner.iter().map(|id| Expr::column(*id, self.context.ty(*id))).collect();
+
+        let memo = level(|| self.optimize(rel, &mut outputs));
+        // Tables that only the outer row connects would be hashed as their product.
+        let mut has_product = false;
+        memo.walk(&mut |group| has_product |= matches!(&group.node, LogicalNode::Join { on, .. } if on.is_empty()));
+        if has_product || !inner.is_subset(memo.defined()) {
+            return None;
+        }
+
+        let plan = level(|| self.implement(&memo, &mut outputs, usage, keys));
+        let root = plan.unfiltered().1;
+        let is_indexed = matches!(&root.node, PhysicalNode::Probe(probe) if probe.is_indexed);
+        (is_indexed && root.inputs[1].cost.total <= direct.cost.total * LOOKUP_COST_FACTOR_MAX).then_some(plan)
     }
 
     fn cte_reader(&self, cte: &Cte, columns: Vec<ColumnId>) -> PhysicalNode {
@@ -129,7 +152,7 @@ impl Planner {
     fn plan_nested(&self, rel: Rel, selected: &[ColumnId], usage: Usage) -> PhysicalPlan {
         let mut outputs = selected.iter().map(|id| Expr::column(*id, self.context.ty(*id))).collect();
         let memo = level(|| self.optimize(rel, &mut outputs));
-        level(|| self.implement(&memo, &mut outputs, usage))
+        level(|| self.implement(&memo, &mut outputs, usage, Vec::new()))
     }
 
     fn optimize(&self, rel: Rel, outputs: &mut Vec<Expr>) -> Group {
@@ -140,10 +163,14 @@ impl Planner {
         memo.expect("a bound query can be optimized")
     }
 
-    fn implement(&self, memo: &Group, outputs: &mut [Expr], usage: Usage) -> PhysicalPlan {
+    /// With `keys`, which are equalities with outer columns, the plan returns only the rows that satisfy them.
+    fn implement(&self, memo: &Group, outputs: &mut [Expr], usage: Usage, keys: Vec<Expr>) -> PhysicalPlan {
         let wanted = Vec::from_iter(usage.needs_one_row.then(|| row_count(1)));
         let search = Search::new(self, memo, outputs, usage);
-        let root = search.plan(memo, Required { wanted, ..Required::default() }).plan;
+        let required = Required { conditions: keys, wanted, ..Required::default() };
+        let root =
+            if required.conditions.is_empty() { search.plan(memo, required) } else { search.probe(memo, required) }
+                .plan;
         let mut root = target_order::restore(&search, memo, root, &outputs[..usage.target_key_width]);
 
         postpone::postpone_columns(&mut root, outputs);

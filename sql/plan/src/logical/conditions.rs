@@ -23,29 +23,37 @@ pub(crate) fn take_passing(node: &LogicalNode, defined: impl Fn() -> Columns, co
         }
         LogicalNode::Window(window) => only_on(&window.partition),
         LogicalNode::Unique { keys } => only_on(keys),
+        LogicalNode::Filter { conditions: own } if own.iter().any(Expr::is_volatile) => {
+            take(conditions, |condition| !stays_above_effects(condition))
+        }
         LogicalNode::Sort { .. } | LogicalNode::Filter { .. } => std::mem::take(conditions),
         LogicalNode::Barrier => {
             let defined = defined();
             take(conditions, |condition| is_leakproof(condition, &defined))
         }
         // Conditions on outer columns stay above, so that the rows are read and locked once.
-        LogicalNode::Lock { .. } => only_on(&Vec::from_iter(defined())),
+        LogicalNode::Lock { .. } => {
+            let defined = defined();
+            take(conditions, |condition| {
+                !condition.uses(|id| !defined.contains(&id)) && !stays_above_effects(condition)
+            })
+        }
         LogicalNode::Map { values: list } => {
             let computed = |id| list.iter().find(|(own, _)| *own == id);
             rename(conditions, |id| computed(id)?.1.as_column());
             conditions.iter_mut().for_each(|condition| substitute(condition, list));
 
             let is_volatile = list.iter().any(|(_, value)| value.is_volatile());
-            let stays = |condition: &Expr| is_volatile && stays_above_volatile(condition);
+            let stays = |condition: &Expr| is_volatile && stays_above_effects(condition);
             take(conditions, |condition| !condition.uses(|id| computed(id).is_some()) && !stays(condition))
         }
         _ => Vec::new(),
     }
 }
 
-/// Whether a condition has a subquery that is tested for each row. As a join it would follow the volatile columns of its input, so it
-/// does as an expression too, as in PostgreSQL.
-pub(crate) fn stays_above_volatile(condition: &Expr) -> bool {
+/// Whether a condition has a subquery that is tested for each row. As a join it would follow the volatile expressions and the row locks
+/// of its input, so it does as an expression too, as in PostgreSQL.
+pub(crate) fn stays_above_effects(condition: &Expr) -> bool {
     let mut found = false;
     condition.walk(&mut |part| {
         found |= matches!(&part.op, Op::Subquery(subquery)
@@ -116,8 +124,9 @@ pub(crate) fn implied(condition: &Expr, columns: &Columns) -> Option<Expr> {
         return None;
     }
     let is_safe = |part: &Expr| {
-        let compares_times =
-            matches!(part.op, Op::Compare(_)) && !part.args.iter().map(without_time_cast).any(may_fail);
+        let compares_times = matches!(part.op, Op::Compare(_))
+            && !part.args.iter().all(may_fail)
+            && !part.args.iter().map(without_time_cast).any(may_fail);
         let is_total = (compares_times || !may_fail(part)) && !has_fallible_constant(part);
         !part.traits.has(Traits::SUBQUERY)
             && (is_total || (is_leakproof(part, columns) && !condition.traits.has(Traits::SUBQUERY)))

@@ -148,7 +148,7 @@ fn stays_in_range(time: &Expr) -> bool {
     [0, u64::MAX].into_iter().all(|now_ns| approximate(time, now_ns).is_some())
 }
 
-/// Skips the cast of a time that is compared with a timestamp. It fails only after the year 294,000.
+/// Skips the cast of a time that is compared with a timestamp. It fails only if both sides are dates after the year 294,000.
 pub(super) fn without_time_cast(value: &Expr) -> &Expr {
     match (&value.op, &value.args[..], value.ty.base) {
         (Op::Cast(_), [time], PgType::Timestamp | PgType::TimestampTz) if time.ty.base.category() == 'D' => time,

@@ -15,7 +15,10 @@
 //!
 //! Source: Neumann and Kemper, "Unnesting Arbitrary Queries" (2015), for simple unnesting.
 
+mod hashed;
 mod keys;
+
+pub(crate) use hashed::split_exists;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

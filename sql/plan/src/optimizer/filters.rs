@@ -17,7 +17,7 @@ use sql_bind::tree::{Expr, JoinKind, Op, SetKind, SetOperation, Traits};
 use sql_error::checkpoint;
 
 use crate::logical::conditions::{
-    is_indexed, is_leakproof, may_fail, may_substitute, rename, stays_above_volatile, take, take_passing,
+    is_indexed, is_leakproof, may_fail, may_substitute, rename, stays_above_effects, take, take_passing,
 };
 use crate::logical::{Context, LogicalNode, Operator, Scope, Simplifier, bound_scan, filter, has_subquery};
 
@@ -106,7 +106,7 @@ impl PushFilters {
     fn may_substitute(&self, condition: &LogicalExpr, projection: &Projection) -> Result<bool> {
         if has_subquery(condition)?
             && projection.expr.iter().any(LogicalExpr::is_volatile)
-            && stays_above_volatile(&self.0.lift_expr(condition)?)
+            && stays_above_effects(&self.0.lift_expr(condition)?)
         {
             return Ok(false);
         }

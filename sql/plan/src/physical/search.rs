@@ -32,7 +32,7 @@ use super::order::{below_map, plain_column};
 use super::plan::{PhysicalNode, PhysicalPlan};
 use super::properties::{Planned, Required, row_count};
 use super::{Planner, Usage};
-use crate::logical::conditions::{as_hint, conjuncts, take, take_passing};
+use crate::logical::conditions::{as_hint, conjuncts, stays_above_effects, take, take_passing};
 use crate::logical::{Context, LogicalNode};
 
 /// After this many requests, the search stops comparing alternatives. Nested choices would take exponential time.
@@ -76,6 +76,11 @@ impl<'a> Search<'a> {
             LogicalNode::Join { .. } => join::plan(self, group, required),
             _ => self.place_conditions(group, required),
         })
+    }
+
+    /// The same for a request with conditions on outer columns, whose rows may come from one hash table.
+    pub fn probe(&self, group: &Group, required: Required) -> Planned {
+        probe::plan(self, group, required)
     }
 
     /// An operator with its estimates.
@@ -125,6 +130,9 @@ impl<'a> Search<'a> {
 
     fn plan_filter(&self, group: &Group, own: &[Expr], mut required: Required) -> Planned {
         let (volatile, mut conditions) = conjuncts(own.to_vec());
+        let later = take(&mut required.conditions, |test| !volatile.is_empty() && stays_above_effects(test));
+        required.may_reject |= !later.is_empty();
+
         // A duplicate would count twice in estimates.
         required.conditions.retain(|test| test.traits.has(Traits::SUBQUERY) || !conditions.contains(test));
         conditions.append(&mut required.conditions);
@@ -132,7 +140,9 @@ impl<'a> Search<'a> {
         if volatile.is_empty() {
             return self.plan(&group.inputs[0], required);
         }
-        self.above(PhysicalNode::Filter { conditions: volatile }, group, Required { is_unordered: false, ..required })
+        let required = Required { is_unordered: false, ..required };
+        let Planned { plan, sorted } = self.above(PhysicalNode::Filter { conditions: volatile }, group, required);
+        Planned { plan: self.filter(plan, later), sorted }
     }
 
     /// Divides the required conditions between an operator's inputs and a filter above it.
