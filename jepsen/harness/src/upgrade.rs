@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   upgrade with a hold (SIGTERM) ─▶ roll back (kill -9) ─▶ upgrade (SIGTERM) ─▶ release the hold ─▶ old binary is refused
+//!     ─▶ convert each store in turn (SIGTERM, or kill -9)
 //! ```
 //!
 //! Clients use the two nodes that are not being restarted. After each restart, the restarted node changes the schema
@@ -15,7 +16,7 @@ use clap::Args;
 use tokio_postgres::SimpleQueryMessage;
 use tokio_postgres::error::SqlState;
 
-use crate::cluster::{Cluster, ClusterConfig, Signal, find_binary};
+use crate::cluster::{Cluster, ClusterConfig, Signal, child_command, find_binary};
 use crate::pgbench;
 
 /// The longest time for which a gateway may acknowledge no transaction.
@@ -136,6 +137,10 @@ impl Upgrade {
         self.cluster.node_mut(2).set_binary(new);
         self.cluster.restart(2).await?;
         self.check_schema_changes(2).await?;
+
+        for (node, signal) in [Signal::Terminate, Signal::Kill, Signal::Terminate].into_iter().enumerate() {
+            self.convert(node, new, signal).await?;
+        }
         println!("upgraded from version {old_version} to {}: nothing lost", version(&self.cluster, 2).await?);
         Ok(())
     }
@@ -164,6 +169,20 @@ impl Upgrade {
         self.stage(&format!("{name} node {}", node + 1), &gateways, async |cluster| {
             cluster.node_mut(node).signal(signal).await?;
             cluster.node_mut(node).set_binary(binary);
+            cluster.restart(node).await
+        })
+        .await?;
+        self.check_schema_changes(node).await
+    }
+
+    /// Converts a node's store to the binary's default engine.
+    async fn convert(&mut self, node: usize, binary: &Path, signal: Signal) -> Result<()> {
+        let gateways = [(node + 1) % 3, (node + 2) % 3];
+        self.stage(&format!("convert node {}", node + 1), &gateways, async |cluster| {
+            cluster.node_mut(node).signal(signal).await?;
+            let data = cluster.node(node).data();
+            let output = child_command(binary).args(["store", "convert", "--data"]).arg(data).output().await?;
+            ensure!(output.status.success(), "the conversion failed: {}", String::from_utf8_lossy(&output.stderr));
             cluster.restart(node).await
         })
         .await?;
