@@ -22,6 +22,7 @@ mod end_txn;
 mod locks;
 mod prefetch;
 mod prepared;
+mod put_run;
 mod reads;
 mod records;
 mod spans;
@@ -48,7 +49,7 @@ use crate::concurrency::{LockUpdate, ServedRead};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mutation::{self, Mutant};
-use crate::mvcc::{FoundIntent, Ingested, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
+use crate::mvcc::{CommittedRun, FoundIntent, Ingested, MvccStats, ReadAt, ReplicatedLock, Resolution, WriteHistory};
 use crate::settings::Settings;
 
 /// What a batch is evaluated against.
@@ -69,6 +70,8 @@ pub(crate) struct Input<'a> {
     /// For an export: if set, the reader has no intent in the range, and no version above this timestamp.
     pub unchanged_since: Option<Timestamp>,
     pub settings: &'a Settings,
+    /// Whether all replicas can apply [mixed](PutRun::MIXED) runs.
+    pub may_mix_runs: bool,
     /// This node's clock, read for this evaluation.
     pub now: Timestamp,
     /// Where a batch without transaction, and without a timestamp of its own, begins.
@@ -139,7 +142,7 @@ const MOVES: usize = 16;
 
 /// Evaluates a batch. REQUIRES: latches on everything [`declare()`] names, and a view within whose bounds it lies.
 pub(crate) fn evaluate(input: &Input<'_>) -> Result<Evaluated, Refusal> {
-    let mut committed = input.committed.among(input.batch.requests.iter().filter_map(staging::key_in_question));
+    let mut committed = input.committed.among(staging::keys_in_question(input.batch));
     loop {
         let evaluated = match committed.is_empty() {
             true => evaluate_moving(input, &committed),
@@ -155,7 +158,7 @@ pub(crate) fn evaluate(input: &Input<'_>) -> Result<Evaluated, Refusal> {
             // A mark is not enough for that: the record may be STAGING still.
             return evaluated;
         }
-        committed.extend(input.committed.among(met.iter().map(|intent| &intent.key)));
+        committed.extend(input.committed.among(met.iter().map(|intent| &intent.key[..])));
         if committed.len() == known {
             return evaluated;
         }
@@ -250,6 +253,8 @@ struct Evaluation<'a> {
     overlay: Overlay<'a>,
     /// What is written as sorted runs, which go past the overlay: nothing else in their batch looks there.
     ingested: Ingested,
+    /// Takes the versions of a large resolution, and becomes `ingested`.
+    committed_run: Option<CommittedRun>,
     stats: MvccStats,
     observed: Timestamp,
     observed_strict: Timestamp,
@@ -275,6 +280,7 @@ impl<'a> Evaluation<'a> {
             stand,
             overlay: Overlay::new(input.reader),
             ingested: Ingested::at(stand.write),
+            committed_run: spans::committed_run(input),
             stats: MvccStats::default(),
             observed: Timestamp::MIN,
             observed_strict: Timestamp::MIN,
@@ -313,7 +319,7 @@ impl<'a> Evaluation<'a> {
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),
-            RequestKind::PutRun(put) => self.put_run(put),
+            RequestKind::PutRun(put) => self.put_run(put).map(|()| done()),
             RequestKind::Put(put) => self.put(put).map(|()| done()),
             RequestKind::Delete(delete) => {
                 self.check_lock_held(&delete.key, LockStrength::of_write(true), delete.locked_at)?;
@@ -416,7 +422,8 @@ impl<'a> Evaluation<'a> {
         };
         out.final_timestamp = out.final_timestamp.max(self.stand.read).max(write_timestamp);
         let trigger = self.trigger;
-        let ingested = (!self.ingested.is_empty()).then(|| Box::new(self.ingested));
+        let ingested = self.committed_run.map_or(self.ingested, CommittedRun::finish);
+        let ingested = (!ingested.is_empty()).then(|| Box::new(ingested));
         if !self.overlay.is_empty() || ingested.is_some() || trigger.is_some() {
             let batch = self.overlay.into_batch();
             let stats_delta = (self.stats != MvccStats::default()).then_some(self.stats);

@@ -57,13 +57,14 @@ pub use clear::clear_span;
 pub(crate) use export::export;
 pub use gc::{Garbage, GarbageLimits, find_garbage, remove_garbage};
 pub use get::{GetOutcome, get, newest_version};
-pub use ingest::{Ingested, first_key, is_vacant};
+pub use ingest::{CommittedRun, Ingested, first_key, is_vacant};
 pub(crate) use key_summary::KeySummary;
 pub(crate) use key_walk::index_history;
 pub use lock::{ReplicatedLock, acquire_lock, find_locked_keys, locks_on, resolve_locks};
 pub use refresh::{Changes, RefreshOutcome, refresh};
 pub use resolve::{
-    Resolution, ResolveOutcome, Search, find_intent, find_intents, first_intents, resolve_key, resolve_span,
+    Resolution, ResolveOutcome, Search, find_intent, find_intents, first_intents, resolve_key, resolve_key_into,
+    resolve_span,
 };
 pub use scan::{ScanLimits, ScanOutcome, scan};
 pub use split::find_split_key;
@@ -71,11 +72,11 @@ pub use stats::compute_stats;
 
 pub use crate::api::MvccStats;
 pub use value::{Intent, PastValue};
-pub use write::{WriteMode, WriteOutcome, backfill, write};
+pub use write::{Unwritten, WriteMode, WriteOutcome, backfill, write};
 pub(crate) use write_history::WriteHistory;
 
 /// Intents in its way after which a walk stops: its caller must wait for them anyway.
-const MAX_BLOCKED: usize = 64;
+pub(crate) const MAX_BLOCKED: usize = 64;
 
 /// An intent that stands in the way.
 #[derive(Clone, Debug, PartialEq)]

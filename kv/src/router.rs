@@ -46,6 +46,7 @@ use crate::descriptor::RangeDescriptor;
 use crate::directory;
 use crate::keys;
 use crate::liveness::Registry;
+use crate::version::Feature;
 
 /// The replicas on the router's own node.
 #[async_methods]
@@ -265,6 +266,10 @@ impl Sender for Router {
         let longest_round_trip = round_trips.max().unwrap_or_default();
         let round_trip = leaseholder.and_then(|node| self.registry.round_trip(node)).unwrap_or(longest_round_trip);
         Some(GlobalRange { descriptor, round_trip, longest_round_trip })
+    }
+
+    fn supports(&self, feature: Feature) -> bool {
+        self.registry.gates().active() >= feature.since
     }
 
     async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {

@@ -24,6 +24,10 @@ struct Panicking {
 
 #[async_methods]
 impl Sender for Panicking {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.range.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let blows = |fuse: &mut Fused| batch.requests.iter().filter_map(|request| request.kind.as_ref()).any(fuse);
         let blown = self.fuse.lock().take_if(blows).is_some();

@@ -301,17 +301,12 @@ impl WriteBuffer {
         }
     }
 
-    /// All that a rewind or a savepoint may need, as requests in key order, cut into batches of about `batch_bytes`.
-    pub fn to_spill(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
+    /// All that a rewind or a savepoint may need, as requests in key order.
+    pub fn to_spill(&self) -> Vec<Request> {
         let layers = self.savepoints.iter().chain(&self.enclosing).chain([&self.undo]);
         let mut writes = Vec::from_iter(layers.flat_map(|layer| &layer.replaced).chain(self.writes()));
         writes.sort_by_key(|(key, write)| (*key, write.sequence));
-        batches(writes.into_iter(), batch_bytes)
-    }
-
-    /// The writes as requests, in key order, cut into batches of about `batch_bytes`.
-    pub fn to_batches(&self, batch_bytes: usize) -> Vec<Vec<Request>> {
-        batches(self.writes(), batch_bytes)
+        writes.into_iter().map(|(key, write)| to_request(key, write)).collect()
     }
 
     /// The writes as requests, in key order, with room for one more request.
@@ -407,23 +402,6 @@ impl WriteBuffer {
         }
         self.undo.replaced.get(key).map(|former| (key, former))
     }
-}
-
-fn batches<'a>(writes: impl Iterator<Item = (&'a Bytes, &'a Write)>, batch_bytes: usize) -> Vec<Vec<Request>> {
-    let mut batches = Vec::new();
-    let (mut batch, mut size) = (Vec::new(), 0);
-    for (key, write) in writes {
-        size += cost(key, write);
-        batch.push(to_request(key, write));
-        if size >= batch_bytes {
-            batches.push(std::mem::take(&mut batch));
-            size = 0;
-        }
-    }
-    if !batch.is_empty() {
-        batches.push(batch);
-    }
-    batches
 }
 
 fn to_request(key: &Bytes, write: &Write) -> Request {

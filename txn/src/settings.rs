@@ -17,9 +17,9 @@ pub struct Settings {
     /// How long the records and intents of parallel commits are gathered, to be ended and resolved in a command a range. Nobody waits
     /// for them meanwhile, unless a lease moves. Well below five heartbeats, after which others recover them.
     pub resolve_delay: Duration,
-    /// Bytes of one batch of a bulk load. Stores ingest one of several mebibytes as a file.
+    /// Bytes of one batch of a bulk load, and of a sorted run of intents. Stores ingest one of several mebibytes as a file.
     pub bulk_batch_bytes: usize,
-    /// From so many keys of one index on, a large insert sends them as a sorted run.
+    /// From so many keys of one index on, a large write sends them as a sorted run.
     pub run_keys_min: usize,
     /// Batches of a bulk load on their way at once.
     pub bulk_batches_in_flight: usize,

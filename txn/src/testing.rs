@@ -146,6 +146,10 @@ impl SerialRanges {
 
 #[async_methods]
 impl Sender for SerialRanges {
+    fn supports(&self, _feature: kv_types::version::Feature) -> bool {
+        true
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let asked = trace::describe(&batch);
         let fault = self.take_fault(&batch);

@@ -33,6 +33,7 @@ mod fence;
 mod fork;
 mod global;
 mod insert;
+mod intent_batches;
 mod isolation;
 mod kept_alive;
 mod leaf;
@@ -332,6 +333,11 @@ impl Transaction {
     /// Whether it reads a past snapshot.
     pub fn is_historical(&self) -> bool {
         self.historical
+    }
+
+    /// Whether all ranges are known to understand a feature.
+    pub fn supports(&self, feature: kv_types::version::Feature) -> bool {
+        self.gateway.sender.supports(feature)
     }
 
     /// The identifiers of the ranges that took part so far, in order.

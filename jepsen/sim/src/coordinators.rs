@@ -66,6 +66,10 @@ impl Sender for Coordinators {
         self.sender.global_range(key)
     }
 
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.sender.supports(feature)
+    }
+
     async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // Only the periodic ones: a commit waits for the others, by the router's timeout.
         let is_heartbeat = |request: &Request| match &request.kind {

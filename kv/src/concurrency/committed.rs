@@ -39,12 +39,15 @@ impl CommittedIntents {
     }
 
     /// What is known of these keys. The intents may have been resolved since.
-    pub fn among<'k>(&self, keys: impl IntoIterator<Item = &'k Bytes>) -> BTreeMap<Bytes, Commit> {
+    pub fn among<'k>(&self, keys: impl IntoIterator<Item = &'k [u8]>) -> BTreeMap<Bytes, Commit> {
         let known = self.0.lock();
         if known.is_empty() {
             return BTreeMap::new();
         }
-        keys.into_iter().filter_map(|key| Some((key.clone(), *known.get(key)?))).collect()
+        keys.into_iter()
+            .filter_map(|key| known.get_key_value(key))
+            .map(|(key, commit)| (key.clone(), *commit))
+            .collect()
     }
 
     /// The transaction has no intent on the key any more.

@@ -31,6 +31,7 @@ pub(super) fn spans_ahead(batch: &BatchRequest, key: &Bytes) -> Vec<Span> {
         RequestKind::Refresh(Refresh { span, .. }) | RequestKind::ClearSpan(ClearSpan { span, .. }) => {
             Some(rest(&span.start, &span.end, false))
         }
+        RequestKind::PutRun(put) => Some(rest(&put.run.span.start, &put.run.span.end, false)),
         _ => None,
     };
     batch.requests.iter().filter_map(span_of).collect()

@@ -384,6 +384,7 @@ fn expects_lock(batch: &BatchRequest, key: &[u8]) -> bool {
     batch.requests.iter().any(|request| match &request.kind {
         Some(RequestKind::Put(put)) => put.expects_lock && put.key == key,
         Some(RequestKind::Delete(delete)) => delete.expects_lock && delete.key == key,
+        Some(RequestKind::PutRun(put)) => put.writes().any(|write| write.key == key && write.locked_at.is_some()),
         _ => false,
     })
 }

@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use kv_engine::longer_keys;
 
 use super::pending::PendingWrites;
-use super::{Cursor, EngineError, Head, Reader, Run, WriteBatch, WriteOp};
+use super::{Cursor, EngineError, Head, Reader, WriteBatch};
 
 const PREFETCHED_BYTES_MAX: usize = 8 << 20;
 
@@ -167,13 +167,19 @@ impl<'a> Overlay<'a> {
     }
 
     /// Takes on all writes of a run.
-    pub fn write_run(&mut self, run: &dyn Run) {
-        for WriteOp { key, value } in run.to_batch().ops {
+    #[cfg(test)]
+    pub fn write_run(&mut self, run: &dyn super::Run) {
+        for super::WriteOp { key, value } in run.to_batch().ops {
             match value {
                 Some(value) => self.put(key, value),
                 None => self.delete(key),
             }
         }
+    }
+
+    /// Whether a key is put or deleted here.
+    pub fn is_written(&self, key: &[u8]) -> bool {
+        self.writes.get(key).is_some()
     }
 
     /// Whether nothing is pending.

@@ -154,7 +154,7 @@ pub(crate) fn declare(
                 // Like a read, a backfill waits only for intents that may commit at or below its timestamp.
                 out.locks.extend(batch.header.backfill.then_some(LockSpan { start, end, access: reading }));
             }
-            RequestKind::PutRun(put) => out.put_run(&put.run, write),
+            RequestKind::PutRun(put) => out.put_run(put, write),
             RequestKind::Put(put) => out.write(&put.key, write, LockStrength::of_write(false)),
             RequestKind::Delete(delete) => out.write(&delete.key, write, LockStrength::of_write(true)),
             RequestKind::Increment(increment) => out.write(&increment.key, Timestamp::MIN, LockStrength::Exclusive),
@@ -250,11 +250,11 @@ impl Declared {
         }
     }
 
-    /// Locks between its keys are not in its way.
-    fn put_run(&mut self, run: &Ingest, write: Timestamp) {
-        self.latch(&run.span.start, Some(run.span.end.clone()), LatchAccess::Write(write));
-        let access = LockAccess::Lock(LockStrength::of_write(false));
-        self.locks.extend(run.keys().map(|start| LockSpan { start, end: None, access }));
+    /// Requests between its keys do not conflict with it.
+    fn put_run(&mut self, put: &PutRun, at: Timestamp) {
+        for write in put.writes() {
+            self.write(&put.run.share(write.key), at, LockStrength::of_write(write.value.is_none()));
+        }
     }
 
     fn clear(&mut self, span: &Span) {

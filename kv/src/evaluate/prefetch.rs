@@ -18,7 +18,7 @@ const NEIGHBOURS_MIN: usize = 128;
 const USEFUL_KEYS_MIN: usize = 8;
 
 /// Keys of one pass. A larger batch may have parts that lie far apart, such as rows and their index entries.
-const KEYS_A_PASS: usize = 1_024;
+pub(super) const KEYS_A_PASS: usize = 1_024;
 
 impl Evaluation<'_> {
     /// A sorted batch is prefetched piece by piece. That needs little memory, and wastes little if the batch stops early.
@@ -49,6 +49,12 @@ impl Evaluation<'_> {
             kind => matches!(kind, Some(RequestKind::Refresh(_))),
         };
         self.prefetch_keys(requests.iter().filter_map(key_of).collect(), !requests.iter().all(ignores_locks))
+    }
+
+    /// Replaces what was prefetched by the keys of some writes of a run.
+    pub(super) fn prefetch_writes(&mut self, writes: &[RunWrite<'_>]) -> Result<(), Refusal> {
+        self.overlay.forget_prefetched();
+        self.prefetch_pass(&Vec::from_iter(writes.iter().map(|write| write.key)), true)
     }
 
     /// Before the rows of a scan are locked: reads their replicated locks, and their intents and newest versions if it `needs_heads`.

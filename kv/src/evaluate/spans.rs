@@ -2,11 +2,13 @@
 //!
 //! A piece is a command by itself; [`super::Evaluated::rest`] says what comes after it.
 
-use super::{Evaluation, LockUpdate, Refusal};
+use shortcuts::Shortcut;
+
+use super::{Evaluation, Input, LockUpdate, Refusal};
 use crate::api::*;
 use crate::concurrency::lock_table::Holding;
 use crate::keys;
-use crate::mvcc::{self, Resolution, Search};
+use crate::mvcc::{self, CommittedRun, Resolution, Search};
 
 /// Bytes of intents and values after which a command that resolves them ends. Each intent names its transaction, so this bounds their number too.
 const PIECE_BYTES: usize = 4 << 20;
@@ -14,6 +16,33 @@ const PIECE_BYTES: usize = 4 << 20;
 const SPAN_PIECE_BYTES: usize = 12 << 20;
 /// Keys cleared in one command.
 const KEYS_A_PIECE: u64 = 10_000;
+
+/// From so many single keys on, their versions are replicated as a run.
+const RUN_KEYS_MIN: usize = 512;
+
+/// An empty run, if the batch only commits many intents of one transaction, in ascending order and each key once.
+pub(super) fn committed_run(input: &Input<'_>) -> Option<CommittedRun> {
+    let requests = &input.batch.requests;
+    let Some(RequestKind::ResolveIntents(first)) = &requests.first()?.kind else { return None };
+    if first.status() != TxnStatus::Committed {
+        return None;
+    }
+
+    let (mut previous, mut has_span) = (None::<&Span>, false);
+    for request in requests {
+        let Some(RequestKind::ResolveIntents(resolve)) = &request.kind else { return None };
+        let start = &resolve.span.start;
+        let follows = previous.is_none_or(|previous| previous.start < *start && previous.end <= *start);
+        if !follows || (resolve.txn, resolve.status, resolve.timestamp) != (first.txn, first.status, first.timestamp) {
+            return None;
+        }
+        has_span |= !resolve.span.end.is_empty();
+        previous = Some(&resolve.span);
+    }
+
+    let pays = has_span || requests.len() >= RUN_KEYS_MIN;
+    Shortcut::ResolvedRuns.is_taken_if(pays).then(|| CommittedRun::new(first.timestamp, input.may_mix_runs))
+}
 
 impl Evaluation<'_> {
     pub(super) fn resolve_intents(&mut self, resolve: &ResolveIntents) -> Result<(), Refusal> {
@@ -24,11 +53,12 @@ impl Evaluation<'_> {
         let (txn, timestamp) = (resolve.txn, resolve.timestamp);
         if resolve.span.end.is_empty() {
             let key = resolve.span.start.clone();
-            if !mvcc::resolve_key(&mut self.overlay, &mut self.stats, &key, &resolution)? && ended {
+            let run = self.committed_run.as_mut();
+            if !mvcc::resolve_key_into(&mut self.overlay, &mut self.stats, &key, &resolution, run)? && ended {
                 self.remove_receipt(&key, txn)?;
             }
             let replicated = self.resolve_locks(&key, &resolution)?;
-            let bytes = self.overlay.put_bytes();
+            let bytes = self.overlay.put_bytes() + self.committed_run.as_ref().map_or(0, CommittedRun::size_bytes);
             if bytes > PIECE_BYTES && self.input.batch.requests.len() > 1 {
                 // One of them may be larger than that; several are sent in smaller batches.
                 return Err(Refusal::Error(KvError::too_large(bytes, PIECE_BYTES)));
@@ -42,13 +72,8 @@ impl Evaluation<'_> {
             return Ok(());
         }
         let (start, end) = keys::bounds(&resolve.span);
-        let (overlay, stats) = (&mut self.overlay, &mut self.stats);
-        let outcome = mvcc::resolve_span(overlay, stats, &start, &end, &resolution, SPAN_PIECE_BYTES)?;
-        match outcome.committed {
-            run if self.input.batch.requests.len() == 1 => self.ingested = run,
-            // The next request may look there.
-            run => self.overlay.write_run(&run),
-        }
+        let (overlay, stats, run) = (&mut self.overlay, &mut self.stats, self.committed_run.as_mut());
+        let outcome = mvcc::resolve_span(overlay, stats, (&start, &end), &resolution, SPAN_PIECE_BYTES, run)?;
         let done_to = outcome.resume.as_ref().map_or(end, |rest| rest.start.clone());
         let (mut search, mut locked) = (Search::UNBOUNDED, Vec::new());
         mvcc::find_locked_keys(&self.overlay, (&start, &done_to), txn, &mut search, &mut locked)?;

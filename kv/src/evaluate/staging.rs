@@ -48,6 +48,23 @@ pub(super) fn key_in_question(request: &Request) -> Option<&Bytes> {
     }
 }
 
+/// All such keys of a batch, including those of a run.
+pub(super) fn keys_in_question(batch: &BatchRequest) -> impl Iterator<Item = &[u8]> {
+    batch.requests.iter().filter_map(key_in_question).map(|key| &key[..]).chain(keys_of_run(batch))
+}
+
+fn keys_written(batch: &BatchRequest) -> impl Iterator<Item = &[u8]> {
+    batch.requests.iter().filter_map(key_written).map(|key| &key[..]).chain(keys_of_run(batch))
+}
+
+fn keys_of_run(batch: &BatchRequest) -> impl Iterator<Item = &[u8]> {
+    let run = match &batch.requests[..] {
+        [Request { kind: Some(RequestKind::PutRun(put)) }] => Some(&put.run),
+        _ => None,
+    };
+    run.into_iter().flat_map(Ingest::entries).map(|(key, _)| key)
+}
+
 fn key_written(request: &Request) -> Option<&Bytes> {
     match request.kind.as_ref()? {
         RequestKind::Put(Put { key, .. })
@@ -63,7 +80,7 @@ pub(super) fn as_resolved<'a>(
     committed: &BTreeMap<Bytes, Commit>,
 ) -> Result<Overlay<'a>, EngineError> {
     let (mut overlay, mut read) = (Overlay::new(input.reader), committed.clone());
-    input.batch.requests.iter().filter_map(key_written).for_each(|key| _ = read.remove(key));
+    keys_written(input.batch).for_each(|key| _ = read.remove(key));
     for (key, commit) in read {
         resolve(&mut overlay, &mut MvccStats::default(), &key, commit)?;
     }
@@ -124,7 +141,10 @@ impl Evaluation<'_> {
 
     /// Resolves the marked intents that the batch writes over.
     pub(super) fn resolve_overwritten(&mut self, committed: &BTreeMap<Bytes, Commit>) -> Result<(), Refusal> {
-        for key in self.input.batch.requests.iter().filter_map(key_written) {
+        if committed.is_empty() {
+            return Ok(());
+        }
+        for key in keys_written(self.input.batch) {
             if let Some(commit) = committed.get(key)
                 && resolve(&mut self.overlay, &mut self.stats, key, *commit)?
                 && !mutation::is(Mutant::ReceiptForgotten)

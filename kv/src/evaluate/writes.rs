@@ -1,4 +1,4 @@
-//! Put, PutRun, Delete, Ingest, Increment and EnterRange.
+//! Put, Delete, Ingest, Increment and EnterRange.
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -9,7 +9,7 @@ use crate::api::*;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::mutation::{self, Mutant};
-use crate::mvcc::{self, Ingested, ReadAt, ScanLimits, WriteMode, WriteOutcome};
+use crate::mvcc::{self, ReadAt, ScanLimits, WriteMode, WriteOutcome};
 
 /// From so many requests on, a commit in one phase checks its timestamp for all keys before it writes any.
 const LARGE_COMMIT_REQUESTS: usize = 4_096;
@@ -49,28 +49,6 @@ impl Evaluation<'_> {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Answers `NotBegun`, and does nothing, unless the run's span is vacant. There every condition holds, and no key need be looked up.
-    pub(super) fn put_run(&mut self, PutRun { run, sequence, read_at, .. }: &PutRun) -> Result<ResponseKind, Refusal> {
-        let Some(txn) = self.txn.filter(|_| run.is_well_formed()) else {
-            return Err(KvError::invalid("a run needs a transaction, and keys that ascend within its span").into());
-        };
-        if !mvcc::is_vacant(self.input.reader, &run.span)? && !mutation::is(Mutant::VacancyUnchecked) {
-            return Ok(ResponseKind::NotBegun(NotBegun {}));
-        }
-        let Some(write_timestamp) = run.entries().map(|(key, _)| self.first_writable(key)).max() else {
-            return Ok(ResponseKind::Done(Done {}));
-        };
-        read_at.map_or(Ok(()), |read_at| self.check_unwritten_since(&run.span.start, read_at))?;
-        for key in run.keys() {
-            self.check_placement(&key, write_timestamp);
-            self.out.lock_updates.push(LockUpdate::Intent { key, txn: txn.id });
-        }
-        self.stand.write = write_timestamp;
-        let writer = TxnMeta { write_timestamp, sequence: *sequence, ..txn.clone() };
-        self.ingested = Ingested::intents(writer, run.clone(), &mut self.stats);
-        Ok(ResponseKind::Done(Done {}))
     }
 
     /// Answers since when the key had a value, as [`WriteOutcome::Written`] does.
@@ -160,13 +138,13 @@ impl Evaluation<'_> {
 
     /// Where a write may stand: above every read served of its key, and not below the garbage collection threshold, below which
     /// the tombstone that it would have to find may be gone (`write_above_threshold`).
-    fn first_writable(&self, key: &[u8]) -> Timestamp {
+    pub(super) fn first_writable(&self, key: &[u8]) -> Timestamp {
         let at = self.stand.write.max(self.input.gc_threshold);
         self.input.cache.first_writable(key, at, self.txn_id())
     }
 
     /// Panics unless a write stands where [`Self::first_writable`] allows it.
-    fn check_placement(&mut self, key: &Bytes, written: Timestamp) {
+    pub(super) fn check_placement(&mut self, key: &Bytes, written: Timestamp) {
         self.out.oldest_write = Some(self.out.oldest_write.map_or(written, |oldest| oldest.min(written)));
         let threshold = self.input.gc_threshold;
         assert!(written >= threshold, "write_above_threshold: a write at {written} would land below {threshold}");

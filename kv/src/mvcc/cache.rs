@@ -45,8 +45,8 @@ const KEPT_BYTES_MAX: usize = 4 << 10;
 /// What an entry takes beside its key and values.
 const ENTRY_BYTES: usize = 200;
 
-/// The keys of a smaller run are looked up one by one, which takes less than a walk over a full cache.
-const SMALL_RUN_BYTES: usize = 64 << 10;
+/// The keys of a smaller run are looked up one by one, which takes less than a walk over a full cache and keeps the entries between them.
+const SMALL_RUN_BYTES: usize = 1 << 20;
 
 /// An engine whose readers answer [`Reader::head`] from memory where they can. REQUIRES: nothing is written past it.
 pub struct CachedEngine {

@@ -9,9 +9,9 @@
 use bytes::Bytes;
 use clock::Timestamp;
 
-use super::value::{IntentEncoder, MARKS_LEN, put_version};
+use super::value::{IntentEncoder, MARKS_LEN, marks, put_version};
 use super::{MvccStats, key};
-use crate::api::{Done, Ingest, Span, TxnMeta};
+use crate::api::{Done, Ingest, RunBuilder, RunWrite, Span, TxnMeta};
 use crate::engine::{EngineError, Reader, Run, RunVisitor};
 use crate::keys;
 use crate::limits::ENGINE_KEY_BYTES_MAX;
@@ -30,18 +30,60 @@ pub struct Ingested {
     #[prost(message, repeated, tag = "2")]
     runs: Vec<Ingest>,
     /// Without one, they are the first versions of their keys.
-    #[prost(oneof = "Form", tags = "3, 4")]
+    #[prost(oneof = "Form", tags = "3, 4, 5, 6")]
     form: Option<Form>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
 enum Form {
-    /// The intents of this transaction, on keys that have nothing.
+    /// The intents of this transaction, on keys that have none.
     #[prost(message, boxed, tag = "3")]
     Intents(Box<TxnMeta>),
     /// Versions, each in place of its key's intent.
     #[prost(message, tag = "4")]
     Committed(Done),
+    /// As `Intents`, from the entries of a [mixed](crate::api::PutRun::MIXED) run.
+    #[prost(message, boxed, tag = "5")]
+    MixedIntents(Box<TxnMeta>),
+    /// As `Committed`, but each value begins with its version's marks. Requires [`PutRun::MIXED`](crate::api::PutRun::MIXED).
+    #[prost(message, tag = "6")]
+    MixedCommitted(Done),
+}
+
+/// The versions that the intents of one transaction become, gathered in the order of their keys.
+#[derive(Debug)]
+pub struct CommittedRun {
+    timestamp: Timestamp,
+    is_mixed: bool,
+    run: RunBuilder,
+}
+
+impl CommittedRun {
+    /// Unless it [`is_mixed`](crate::api::PutRun::MIXED), it takes neither tombstones nor the versions of relaxed transactions.
+    pub fn new(timestamp: Timestamp, is_mixed: bool) -> Self {
+        CommittedRun { timestamp, is_mixed, run: RunBuilder::default() }
+    }
+
+    /// Adds a version in place of a key's intent. Returns whether it could. REQUIRES: the key lies above all so far.
+    pub(super) fn add(&mut self, key: &[u8], value: Option<&[u8]>, relaxed: bool) -> bool {
+        match value {
+            _ if self.is_mixed => self.run.push(key, &[marks(value, relaxed)], value.unwrap_or_default()),
+            Some(value) if !relaxed => self.run.push(key, &[], value),
+            _ => return false,
+        }
+        true
+    }
+
+    /// Bytes of its keys and values, about.
+    pub fn size_bytes(&self) -> usize {
+        self.run.size_bytes()
+    }
+
+    /// What is replicated.
+    pub fn finish(self) -> Ingested {
+        let form = if self.is_mixed { Form::MixedCommitted(Done {}) } else { Form::Committed(Done {}) };
+        Ingested { timestamp: self.timestamp, runs: Vec::from_iter(self.run.finish()), form: Some(form) }
+    }
 }
 
 impl Ingested {
@@ -50,23 +92,40 @@ impl Ingested {
         Ingested { timestamp, runs: Vec::new(), form: None }
     }
 
-    /// Intents at a transaction's write timestamp and sequence number. REQUIRES: the run is well formed, not empty, and its span
-    /// [is vacant](is_vacant).
-    pub fn intents(txn: TxnMeta, run: Ingest, stats: &mut MvccStats) -> Self {
+    /// Intents at a transaction's write timestamp. They are added to the statistics, but their keys are not.
+    ///
+    /// REQUIRES: the run is that of a well-formed [`PutRun`](crate::api::PutRun), is not empty, and none of its keys has an intent.
+    pub fn intents(txn: TxnMeta, run: Ingest, is_mixed: bool, stats: &mut MvccStats) -> Self {
         // What counts is said by whoever reads or resolves.
-        let txn = TxnMeta { ignored: Vec::new(), held_since: None, ..txn };
-        let encoder = IntentEncoder::new(&txn);
-        for (key, value) in run.entries() {
-            stats.key(1, key.len());
-            stats.intent(1, encoder.encoded_len(value));
+        let txn = Box::new(TxnMeta { ignored: Vec::new(), held_since: None, ..txn });
+        let (timestamp, encoder) = (txn.write_timestamp, IntentEncoder::new(&txn));
+        let form = if is_mixed { Form::MixedIntents(txn) } else { Form::Intents(txn) };
+
+        let ingested = Ingested { timestamp, runs: vec![run], form: Some(form) };
+        for (sequence, value) in ingested.entries().filter_map(|entry| ingested.intent_of(entry)) {
+            stats.intent(1, encoder.encoded_len(sequence, value));
         }
-        Ingested { timestamp: txn.write_timestamp, runs: vec![run], form: Some(Form::Intents(Box::new(txn))) }
+        ingested
     }
 
-    /// What the intents on these keys become, which ascend. It is for the caller to count that.
-    pub(super) fn committed(timestamp: Timestamp, rows: &[(Bytes, Bytes)]) -> Self {
-        let runs = Vec::from_iter(Ingest::of(rows.iter().map(|(key, value)| (&key[..], &value[..]))));
-        Ingested { timestamp, runs, form: Some(Form::Committed(Done {})) }
+    /// Whose intents it writes, if it writes any.
+    fn writer(&self) -> Option<&TxnMeta> {
+        match &self.form {
+            Some(Form::Intents(txn) | Form::MixedIntents(txn)) => Some(txn),
+            _ => None,
+        }
+    }
+
+    /// The sequence number and the value of an entry's intent.
+    fn intent_of<'a>(&self, entry: Entry<'a>) -> Option<(u32, Option<&'a [u8]>)> {
+        match &self.form {
+            Some(Form::Intents(txn)) => Some((txn.sequence, Some(entry.1))),
+            _ => RunWrite::decode(entry, None).map(|write| (write.sequence, write.value)),
+        }
+    }
+
+    fn replaces_intents(&self) -> bool {
+        matches!(self.form, Some(Form::Committed(_) | Form::MixedCommitted(_)))
     }
 
     /// Whether it writes nothing.
@@ -111,7 +170,7 @@ impl Ingested {
 
     /// The timestamp of its versions; `None` if it writes intents.
     pub(crate) fn version_timestamp(&self) -> Option<Timestamp> {
-        (!matches!(self.form, Some(Form::Intents(_)))).then_some(self.timestamp)
+        self.writer().is_none().then_some(self.timestamp)
     }
 
     /// The keys with their values, in order.
@@ -149,25 +208,25 @@ impl Run for Ingested {
     }
 
     fn size_bytes_up_to(&self, most: usize) -> usize {
-        let beside = match &self.form {
-            Some(Form::Intents(txn)) => IntentEncoder::new(txn).encoded_len(&[]),
-            _ => key::version(&[], self.timestamp).len() + MARKS_LEN,
+        let beside = match self.writer() {
+            Some(txn) => IntentEncoder::new(txn).encoded_len(txn.sequence, Some(&[])),
+            None => key::version(&[], self.timestamp).len() + MARKS_LEN,
         };
         let add = |sum, (key, value): Entry<'_>| Some(sum + key.len() + value.len() + beside).filter(|sum| *sum < most);
         self.entries().try_fold(0, add).unwrap_or(most)
     }
 
     fn write_count(&self) -> usize {
-        self.entries().count() * if matches!(self.form, Some(Form::Committed(_))) { 2 } else { 1 }
+        self.entries().count() * if self.replaces_intents() { 2 } else { 1 }
     }
 
     fn try_for_each(&self, visit: &mut RunVisitor<'_>) -> Result<(), EngineError> {
-        let intents = if let Some(Form::Intents(txn)) = &self.form { Some(IntentEncoder::new(txn)) } else { None };
+        let intents = self.writer().map(IntentEncoder::new);
         let mut encoded = Vec::new();
         self.entries().try_for_each(|(key, value)| {
             encoded.clear();
             key::put_prefix(&mut encoded, key);
-            if matches!(self.form, Some(Form::Committed(_))) {
+            if self.replaces_intents() {
                 visit(&encoded, None)?;
             }
             if intents.is_none() {
@@ -175,7 +234,12 @@ impl Run for Ingested {
             }
             let key_len = encoded.len();
             match &intents {
-                Some(intents) => intents.put(&mut encoded, value),
+                Some(intents) => {
+                    let malformed = || EngineError::Corrupt("a write of a run has a malformed header".into());
+                    let (sequence, value) = self.intent_of((key, value)).ok_or_else(malformed)?;
+                    intents.put(&mut encoded, sequence, value);
+                }
+                None if matches!(self.form, Some(Form::MixedCommitted(_))) => encoded.extend_from_slice(value),
                 None => put_version(&mut encoded, Some(value), false),
             }
             visit(&encoded[..key_len], Some(&encoded[key_len..]))

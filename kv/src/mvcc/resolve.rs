@@ -8,7 +8,7 @@ use super::key;
 use super::key_walk::{Next, walk_keys};
 use super::value::Intent;
 use super::write::KeyState;
-use super::{FoundIntent, Ingested, MvccStats};
+use super::{CommittedRun, FoundIntent, MvccStats};
 use crate::api::{ResolveIntents, SequenceSpan, Span, TxnId, TxnStatus};
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::keys;
@@ -52,8 +52,6 @@ pub struct ResolveOutcome {
     pub resolved: u64,
     /// What is left of the span when the limit was reached.
     pub resume: Option<Span>,
-    /// The values that were committed. They are in the statistics, but not in the overlay: it is for the caller to write them.
-    pub committed: Ingested,
 }
 
 /// The intent on a key.
@@ -89,8 +87,24 @@ pub fn resolve_key(
     key: &[u8],
     resolution: &Resolution,
 ) -> Result<bool, EngineError> {
+    resolve_key_into(overlay, stats, key, resolution, None)
+}
+
+/// The same, but a version goes into `run` instead of the overlay where it can. It is counted in either case.
+///
+/// REQUIRES: the run has the resolution's timestamp and only lower keys, and the overlay has not written the key.
+///
+/// # Errors
+/// As [`resolve_key`].
+pub fn resolve_key_into(
+    overlay: &mut Overlay<'_>,
+    stats: &mut MvccStats,
+    key: &[u8],
+    resolution: &Resolution,
+    run: Option<&mut CommittedRun>,
+) -> Result<bool, EngineError> {
     let state = KeyState::load(overlay, key)?;
-    resolve(overlay, stats, state, resolution)
+    resolve(overlay, stats, state, resolution, run)
 }
 
 fn resolve(
@@ -98,6 +112,7 @@ fn resolve(
     stats: &mut MvccStats,
     mut state: KeyState,
     resolution: &Resolution,
+    run: Option<&mut CommittedRun>,
 ) -> Result<bool, EngineError> {
     let Some((intent, _)) = state.intent.as_ref().filter(|(intent, _)| intent.txn.id == resolution.txn) else {
         return Ok(false);
@@ -115,7 +130,12 @@ fn resolve(
             match resolution.committed_value(intent) {
                 Some(value) => {
                     let (value, relaxed) = (value.cloned(), intent.txn.relaxed);
-                    state.put_version(overlay, stats, resolution.timestamp, value.as_deref(), relaxed);
+                    if run.is_some_and(|run| run.add(&key::unescaped(&state.prefix), value.as_deref(), relaxed)) {
+                        state.count_out_intent(stats);
+                        state.count_in_version(stats, resolution.timestamp, value.as_deref());
+                    } else {
+                        state.put_version(overlay, stats, resolution.timestamp, value.as_deref(), relaxed);
+                    }
                 }
                 None => state.remove_intent(overlay, stats),
             }
@@ -220,18 +240,18 @@ pub fn find_intents(
     Ok(resume)
 }
 
-/// Resolves the transaction's intents in `[start, end)`: at least one, and no more once they and the values in the overlay take
-/// `max_bytes`. Reads the span in one pass.
+/// Resolves the transaction's intents in `[start, end)`: at least one, and no more once they and the values written so far take
+/// `max_bytes`. Reads the span in one pass. `run` is that of [`resolve_key_into`].
 ///
 /// # Errors
 /// As [`resolve_key`].
 pub fn resolve_span(
     overlay: &mut Overlay<'_>,
     stats: &mut MvccStats,
-    start: &[u8],
-    end: &[u8],
+    (start, end): (&[u8], &[u8]),
     resolution: &Resolution,
     max_bytes: usize,
+    mut run: Option<&mut CommittedRun>,
 ) -> Result<ResolveOutcome, EngineError> {
     let rest_from = |key| {
         let end = if end.is_empty() { keys::MAX } else { end };
@@ -239,6 +259,7 @@ pub fn resolve_span(
     };
     let mut found: Vec<KeyState> = Vec::new();
     let (mut outcome, mut bytes) = (ResolveOutcome::default(), overlay.put_bytes());
+    bytes += run.as_deref().map_or(0, CommittedRun::size_bytes);
     walk_keys(overlay, (start, end), false, Timestamp::MAX, &mut |prefix, timestamp, value| {
         match timestamp {
             None => {
@@ -264,23 +285,8 @@ pub fn resolve_span(
         Ok(Next::Key)
     })?;
     outcome.resolved = found.len() as u64;
-    let mut rows = Vec::new();
-    for mut state in found {
-        match plain_commit(&state, resolution).cloned() {
-            Some(value) => {
-                state.count_out_intent(stats);
-                state.count_in_version(stats, resolution.timestamp, Some(&value));
-                rows.push((key::unescaped(&state.prefix), value));
-            }
-            None => _ = resolve(overlay, stats, state, resolution)?,
-        }
+    for state in found {
+        resolve(overlay, stats, state, resolution, run.as_deref_mut())?;
     }
-    Ok(ResolveOutcome { committed: Ingested::committed(resolution.timestamp, &rows), ..outcome })
-}
-
-/// The value that a key's intent is committed with, if nothing but that and the timestamp is needed to write its version.
-fn plain_commit<'a>(state: &'a KeyState, resolution: &Resolution) -> Option<&'a Bytes> {
-    let (intent, _) = state.intent.as_ref()?;
-    let is_plain = !intent.txn.relaxed && resolution.timestamp > state.newest_timestamp();
-    resolution.committed_value(intent).flatten().filter(|_| is_plain)
+    Ok(outcome)
 }

@@ -30,8 +30,13 @@ pub(super) fn encode_version(value: Option<&[u8]>, relaxed: bool) -> Bytes {
 
 /// Appends the same.
 pub(super) fn put_version(out: &mut Vec<u8>, value: Option<&[u8]>, relaxed: bool) {
-    out.push(if value.is_none() { TOMBSTONE } else { 0 } | if relaxed { RELAXED } else { 0 });
+    out.push(marks(value, relaxed));
     out.extend_from_slice(value.unwrap_or_default());
+}
+
+/// The byte that a version has before its value.
+pub(super) fn marks(value: Option<&[u8]>, relaxed: bool) -> u8 {
+    (if value.is_none() { TOMBSTONE } else { 0 }) | if relaxed { RELAXED } else { 0 }
 }
 
 /// A committed version as it stands in the engine.
@@ -101,26 +106,53 @@ struct OnlyId {
     id: TxnId,
 }
 
-/// Encodes the intents of one write to keys that had none, without encoding their transaction anew for each.
-pub(super) struct IntentEncoder(Vec<u8>);
+/// Encodes the intents of one transaction on keys that had none, as [`Intent`] does, without encoding the transaction for each.
+pub(super) struct IntentEncoder {
+    /// The transaction's fields before and after its sequence number, and the key of that field.
+    before: Vec<u8>,
+    sequence_key: Vec<u8>,
+    after: Vec<u8>,
+}
 
 impl IntentEncoder {
-    /// The field [`Intent::value`], which is the last that such an intent has.
+    /// The fields [`Intent::txn`] and [`Intent::value`].
+    const TXN_TAG: u32 = 1;
     const VALUE_TAG: u32 = 2;
 
     pub(super) fn new(txn: &TxnMeta) -> Self {
-        IntentEncoder(Intent { txn: txn.clone(), value: None, history: Vec::new() }.encode_to_vec())
+        // A zero is not encoded, and a one takes its field's key and one byte.
+        let [mut before, with_one] = [0, 1].map(|sequence| TxnMeta { sequence, ..txn.clone() }.encode_to_vec());
+        let at = before.iter().zip(&with_one).take_while(|(one, other)| one == other).count();
+        let sequence_key = with_one[at..at + with_one.len() - before.len() - 1].to_vec();
+        let after = before.split_off(at);
+        IntentEncoder { before, sequence_key, after }
     }
 
-    pub(super) fn encoded_len(&self, value: &[u8]) -> usize {
-        self.0.len() + key_len(Self::VALUE_TAG) + encoded_len_varint(value.len() as u64) + value.len()
+    fn txn_len(&self, sequence: u32) -> usize {
+        let field = if sequence == 0 { 0 } else { self.sequence_key.len() + encoded_len_varint(sequence.into()) };
+        self.before.len() + field + self.after.len()
     }
 
-    pub(super) fn put(&self, out: &mut Vec<u8>, value: &[u8]) {
-        out.extend_from_slice(&self.0);
-        encode_key(Self::VALUE_TAG, WireType::LengthDelimited, out);
-        encode_varint(value.len() as u64, out);
-        out.extend_from_slice(value);
+    pub(super) fn encoded_len(&self, sequence: u32, value: Option<&[u8]>) -> usize {
+        let field = |tag, length: usize| key_len(tag) + encoded_len_varint(length as u64) + length;
+        field(Self::TXN_TAG, self.txn_len(sequence)) + value.map_or(0, |value| field(Self::VALUE_TAG, value.len()))
+    }
+
+    pub(super) fn put(&self, out: &mut Vec<u8>, sequence: u32, value: Option<&[u8]>) {
+        encode_key(Self::TXN_TAG, WireType::LengthDelimited, out);
+        encode_varint(self.txn_len(sequence) as u64, out);
+        out.extend_from_slice(&self.before);
+        if sequence != 0 {
+            out.extend_from_slice(&self.sequence_key);
+            encode_varint(sequence.into(), out);
+        }
+        out.extend_from_slice(&self.after);
+
+        if let Some(value) = value {
+            encode_key(Self::VALUE_TAG, WireType::LengthDelimited, out);
+            encode_varint(value.len() as u64, out);
+            out.extend_from_slice(value);
+        }
     }
 }
 

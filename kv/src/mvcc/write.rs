@@ -165,6 +165,35 @@ impl KeyState {
     }
 }
 
+/// The state of a key that has no intent, and that the current batch has not written.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Unwritten {
+    /// The timestamp of its newest version.
+    pub newest: Option<Timestamp>,
+    /// Whether that version has a value.
+    pub is_live: bool,
+}
+
+impl Unwritten {
+    /// `None` if the key has an intent, or had one that the overlay has resolved.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the store cannot be read.
+    pub fn find(overlay: &Overlay<'_>, key: &[u8]) -> Result<Option<Self>, EngineError> {
+        let state = KeyState::load(overlay, key)?;
+        let is_live = state.newest.is_some_and(|(_, is_live, _)| is_live);
+        let found = Unwritten { newest: state.newest.map(|(timestamp, ..)| timestamp), is_live };
+        Ok((state.intent.is_none() && !overlay.is_written(&state.prefix)).then_some(found))
+    }
+
+    /// Counts the key if it is new, as it gets an intent.
+    pub fn count_key(&self, stats: &mut MvccStats, key: &[u8]) {
+        if self.newest.is_none() {
+            stats.key(1, key.len());
+        }
+    }
+}
+
 /// Writes a committed version in the past, unless the key has one that is at least as new. An intent above it stays.
 ///
 /// # Errors

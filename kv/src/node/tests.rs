@@ -17,6 +17,7 @@ mod leader_leases;
 mod leases;
 mod locks;
 mod merges;
+mod mixed_runs;
 mod narrow_links;
 mod recovery;
 mod runs;

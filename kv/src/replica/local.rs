@@ -23,6 +23,10 @@ struct Loop {
 
 #[async_methods]
 impl Sender for Loop {
+    fn supports(&self, _feature: crate::version::Feature) -> bool {
+        true
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let splits = |request: &crate::api::Request| matches!(request.kind, Some(RequestKind::SplitRange(_)));
         if batch.requests.iter().any(splits) {

@@ -1,4 +1,4 @@
-//! What a leaseholder does about a sorted run beside evaluating it: it splits ahead of the run, or takes it apart.
+//! What a leaseholder does about a sorted run beside evaluating it: it splits ahead of the run, or halves it.
 //!
 //! ```text
 //!   a full range   ▇▇▇▇▇▇▇▇▇▇▇▇ run          ─▶   ▇▇▇▇▇▇▇▇▇▇▇▇│run          the load goes on in an empty range
@@ -13,16 +13,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use futures::future::try_join_all;
 use parking_lot::Mutex;
 
 use super::Replica;
 use super::send::Phase;
 use crate::api::*;
 use crate::mvcc;
-
-/// A run that is taken apart becomes batches of so many puts.
-const PUTS_A_BATCH: usize = 4_096;
 
 /// What a replica needs to split ahead of a load.
 #[derive(Debug, Default)]
@@ -68,29 +64,25 @@ impl Replica {
         })
     }
 
-    /// Writes a run as a whole, or as single puts where its span is not vacant. Those latch no other keys than their own.
+    /// Writes a run, in parts if its command is too large: intents that replace others are not packed.
     pub(super) async fn put_run(
         &self,
         batch: &BatchRequest,
         put: &PutRun,
         phase: &Mutex<Phase>,
     ) -> Result<BatchResponse, KvError> {
-        let mut whole = self.run_rounds(batch, phase).await?;
-        if !matches!(whole.responses[..], [Response { kind: Some(ResponseKind::NotBegun(_)) }]) {
-            return Ok(whole);
-        }
-        let mut puts = put.puts().map(|put| Request::from(RequestKind::Put(put))).peekable();
-        let mut batches = Vec::new();
-        while puts.peek().is_some() {
-            let requests = puts.by_ref().take(PUTS_A_BATCH).collect();
-            batches.push(BatchRequest { header: batch.header.clone(), requests });
-        }
-        let begun = whole.cost;
-        for part in try_join_all(batches.iter().map(|batch| self.run_rounds(batch, phase))).await? {
-            whole.write_timestamp = whole.write_timestamp.max(part.write_timestamp);
-            whole.merge_observed(&part);
-            whole.cost.add(begun, part.cost);
-        }
-        Ok(BatchResponse { responses: vec![ResponseKind::Done(Done {}).into()], ..whole })
+        let answer = self.run_rounds(batch, phase).await;
+        let halves = matches!(answer, Err(KvError::TooLarge(_))).then(|| put.halves()).flatten();
+        let Some([first, second]) = halves else { return answer };
+
+        let write = async |half: PutRun| {
+            let requests = vec![RequestKind::PutRun(Box::new(half.clone())).into()];
+            Box::pin(self.put_run(&BatchRequest { header: batch.header.clone(), requests }, &half, phase)).await
+        };
+        let (mut whole, rest) = (write(first).await?, write(second).await?);
+        whole.write_timestamp = whole.write_timestamp.max(rest.write_timestamp);
+        whole.merge_observed(&rest);
+        whole.cost.add(whole.cost, rest.cost);
+        Ok(whole)
     }
 }

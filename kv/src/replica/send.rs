@@ -425,6 +425,7 @@ impl Replica {
             applied_index,
             unchanged_since: self.unchanged_since(batch, &*reader)?,
             settings: &self.settings,
+            may_mix_runs: self.events.cluster_version() >= PutRun::MIXED.since,
             now,
             chosen: times.read,
             uncertainty_limit: times.uncertainty_limit,
@@ -570,6 +571,9 @@ impl Sender for Replica {
 fn adds_data(batch: &BatchRequest) -> bool {
     batch.requests.iter().any(|request| match &request.kind {
         Some(RequestKind::Put(put)) => put.key.starts_with(&[keys::TABLE]),
+        Some(RequestKind::PutRun(put)) => {
+            put.writes().any(|write| write.value.is_some() && write.key.starts_with(&[keys::TABLE]))
+        }
         _ => request.run().is_some(),
     })
 }

@@ -21,8 +21,8 @@ use futures::stream::FuturesOrdered;
 use super::request_state::RequestState;
 use super::{Router, spans};
 use crate::api::{
-    BatchRequest, BatchResponse, Cost, KvError, LockStrength, NotBegun, Request, RequestKind, Response, ResponseKind,
-    Rows, Scan, Sender, Span,
+    BatchRequest, BatchResponse, Cost, Ingest, KvError, LockStrength, NotBegun, Request, RequestKind, Response,
+    ResponseKind, Rows, Scan, Sender, Span,
 };
 use crate::clock_error::clock_error;
 use crate::descriptor::RangeDescriptor;
@@ -79,7 +79,7 @@ async fn send_unlimited(
     spans: &[Span],
     state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
-    let shares = divide(router, spans, state).await?;
+    let shares = divide(router, batch, spans, state).await?;
     may_be_split(batch, &shares)?;
     let mut whole = Merge::new(batch);
     // Where each range has much of a large transaction's, all at once would crowd out the nodes' other work, and run out of time together.
@@ -101,11 +101,17 @@ async fn send_unlimited(
     whole.finish()
 }
 
-/// The shares of the ranges that the spans reach, in the order of their keys.
-async fn divide(router: &Router, spans: &[Span], state: &RequestState) -> Result<Vec<Share>, KvError> {
+/// The shares of the ranges that the spans reach, in the order of their keys. A run reaches only those that hold its keys.
+async fn divide(
+    router: &Router,
+    batch: &BatchRequest,
+    spans: &[Span],
+    state: &RequestState,
+) -> Result<Vec<Share>, KvError> {
     let mut shares: Vec<Share> = Vec::new();
     for (origin, span) in spans.iter().enumerate() {
         let mut position = span.start.clone();
+        let mut run_keys = batch.requests[origin].run().map(Ingest::keys);
         loop {
             let at = shares.partition_point(|share| !share.range.end.is_empty() && share.range.end <= position);
             if shares.get(at).is_none_or(|share| !share.range.contains(&position)) {
@@ -117,7 +123,11 @@ async fn divide(router: &Router, spans: &[Span], state: &RequestState) -> Result
             if span.end.is_empty() || range.end.is_empty() || span.end <= range.end {
                 break;
             }
-            position = range.end.clone();
+            position = match run_keys.as_mut().map(|keys| keys.find(|key| *key >= range.end)) {
+                None => range.end.clone(),
+                Some(Some(next)) => next,
+                Some(None) => break,
+            };
         }
     }
     Ok(shares)

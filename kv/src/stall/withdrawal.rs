@@ -83,6 +83,10 @@ impl<T: Sender + ?Sized> Sender for Gated<T> {
         self.inner.global_range(key)
     }
 
+    fn supports(&self, feature: crate::version::Feature) -> bool {
+        self.inner.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if self.monitor.check().is_err() {
             tokio::time::sleep(RECOVERY_WAIT).await;

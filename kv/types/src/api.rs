@@ -23,6 +23,7 @@ mod locking;
 mod mvcc_stats;
 mod newest_write;
 mod prepared;
+mod put_run;
 mod region_trace;
 mod requests;
 mod responses;
@@ -34,11 +35,12 @@ pub use cost::Cost;
 pub use error::{KvError, RetryReason, WireError, error_detail};
 pub use export::{Export, ExportPosition, Exported, ExportedVersion};
 pub use header::{BatchHeader, WorkClass};
-pub use ingest::{Ingest, PutRun};
+pub use ingest::{Ingest, RunBuilder};
 pub use locking::{AcquireLock, CarriedLock, CarriedLocks, LockInfo, LockStrength};
 pub use mvcc_stats::MvccStats;
 pub use newest_write::NewestWrite;
 pub use prepared::{Prepared, UpdatePrepared};
+pub use put_run::{PutRun, RunWrite};
 pub use region_trace::{RegionTrace, RegionTrips};
 pub use requests::*;
 pub use responses::*;
@@ -88,5 +90,10 @@ pub trait Sender: Send + Sync + 'static {
     /// The range of a key, if that is known to be GLOBAL. Sends nothing.
     fn global_range(&self, _key: &[u8]) -> Option<GlobalRange> {
         None
+    }
+
+    /// Whether all ranges are known to understand a feature. Sends nothing.
+    fn supports(&self, _feature: crate::version::Feature) -> bool {
+        false
     }
 }

@@ -26,6 +26,10 @@ struct Link(Arc<dyn Sender>, Arc<AtomicBool>);
 
 #[async_methods]
 impl Sender for Link {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if self.1.load(Ordering::Relaxed) { std::future::pending().await } else { self.0.send(batch).await }
     }

@@ -15,6 +15,10 @@ struct Counting(Arc<dyn Sender>, Arc<AtomicUsize>);
 
 #[async_methods]
 impl Sender for Counting {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let answer = self.0.send(batch).await?;
         for response in &answer.responses {

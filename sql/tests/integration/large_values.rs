@@ -26,6 +26,10 @@ struct Counted(Arc<dyn Sender>, Arc<Traffic>);
 
 #[async_methods]
 impl Sender for Counted {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         self.1.sent.fetch_add(batch.encoded_len(), Ordering::Relaxed);
         let response = self.0.send(batch).await?;

@@ -316,6 +316,10 @@ struct Gated(Arc<dyn Sender>, Arc<Gate>);
 
 #[async_methods]
 impl Sender for Gated {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         if batch.header.backfill {
             self.1.reached.notify_one();

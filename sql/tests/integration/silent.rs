@@ -26,6 +26,10 @@ struct Silence {
 
 #[async_methods]
 impl Sender for Silence {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.range.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         // When the test is over, nobody hears anything any more.
         if self.silent.clone().wait_for(|silent| !silent).await.is_err() {

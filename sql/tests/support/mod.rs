@@ -116,6 +116,10 @@ struct Remote(Arc<dyn Sender>, Tasks);
 
 #[async_methods]
 impl Sender for Remote {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let range = self.0.clone();
         self.1.spawn("remote request", async move { range.send(batch).await }).await.expect("it is answered")
@@ -137,6 +141,10 @@ struct Distant(Arc<dyn Sender>);
 
 #[async_methods]
 impl Sender for Distant {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.0.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         tokio::time::sleep(ROUND_TRIP / 2).await;
         let mut answer = self.0.send(batch).await;

@@ -38,8 +38,10 @@ shortcuts! {
     UnlistedInsertReads = "unlisted-insert-reads",
     /// A large insert writes conditional intents instead of reading its keys.
     ConditionalInserts = "conditional-inserts",
-    /// Conditional intents travel as sorted runs.
+    /// Many intents of one index travel as a sorted run.
     SortedRuns = "sorted-runs",
+    /// The versions that many intents become are replicated as a sorted run.
+    ResolvedRuns = "resolved-runs",
     /// The unique and foreign key checks of single rows are postponed, and share a request.
     Assumptions = "assumptions",
     /// A statement reuses the values that it has read or prefetched.

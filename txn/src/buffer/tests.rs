@@ -53,7 +53,7 @@ struct Ranges {
 
 impl Ranges {
     fn spill(&mut self, buffer: &WriteBuffer) {
-        for request in buffer.to_spill(100).into_iter().flatten() {
+        for request in buffer.to_spill() {
             let (key, sequence, value) = match request.kind.expect("a write") {
                 RequestKind::Put(put) => (put.key, put.sequence, Some(put.value)),
                 RequestKind::Delete(delete) => (delete.key, delete.sequence, None),
@@ -154,8 +154,6 @@ proptest! {
         let bytes: usize = buffer.writes().map(|(key, write)| cost(key, write)).sum();
         let kept: usize = buffer.savepoints.iter().map(|layer| layer.bytes).sum();
         prop_assert_eq!(buffer.bytes(), bytes + kept);
-        let batched: usize = buffer.to_batches(300).iter().map(Vec::len).sum();
-        prop_assert_eq!(batched, buffer.to_requests().len());
     }
 }
 

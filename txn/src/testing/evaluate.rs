@@ -118,7 +118,7 @@ impl Ranges {
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::PutRun(run) => {
-                run.puts().try_for_each(|put| self.one(&RequestKind::Put(put).into(), progress).map(drop))?;
+                run.writes().try_for_each(|write| self.one(&run.request(&write).into(), progress).map(drop))?;
                 Ok(ResponseKind::Done(Done {}))
             }
             RequestKind::Put(put) => {

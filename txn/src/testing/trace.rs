@@ -65,7 +65,7 @@ fn request(request: &Request) -> String {
         RequestKind::Put(put) if put.expects_absent => format!("put {}={} if absent", key(&put.key), value(&put.value)),
         RequestKind::Put(put) => format!("put {}={}", key(&put.key), value(&put.value)),
         RequestKind::PutRun(run) => {
-            let puts = Vec::from_iter(run.puts().map(|put| self::request(&RequestKind::Put(put).into())));
+            let puts = Vec::from_iter(run.writes().map(|write| self::request(&run.request(&write).into())));
             format!("run of {}", puts.join(" and "))
         }
         RequestKind::Ingest(run) => {

@@ -26,6 +26,10 @@ struct Link {
 
 #[async_methods]
 impl Sender for Link {
+    fn supports(&self, feature: kv_types::version::Feature) -> bool {
+        self.range.supports(feature)
+    }
+
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let lost = || {
             let message = "the link lost it".to_owned();
@@ -337,6 +341,41 @@ fn spilled_intents_commit_and_roll_back() {
             let expected = if commits { 100 } else { 0 };
             assert_eq!(total(&reader, 0).await.expect("intents are resolved, or waited for"), expected);
         }
+    });
+}
+
+#[test]
+fn many_scans_keep_their_own_limits_and_stop_soon_after_the_shared_one() {
+    run(async {
+        let database = database(10);
+        let row_bytes = (account(0).len() + stored(1).len()) as u64;
+        let scan = |first, max_rows, max_bytes| ScanRequest {
+            start: account(first),
+            end: account(first + 10),
+            max_rows,
+            max_bytes,
+            ..ScanRequest::default()
+        };
+
+        let writer = database.begin(TxnOptions::default()).expect("the clock answers");
+        for number in 0..100 {
+            writer.put(account(number), stored(1)).await.expect("buffered");
+        }
+        // No range counts the buffered rows.
+        let whole = Vec::from_iter((0..10).map(|part| scan(10 * part, 0, 0)));
+        let pages = writer.scan_many(&whole, 10 * row_bytes).await.expect("read");
+        let lengths = Vec::from_iter(pages.iter().map(|page| page.rows.len()));
+        assert_eq!(lengths, [10, 10, 10, 0, 0, 0, 0, 0, 0, 0]);
+        assert!(
+            pages[3..].iter().zip(&whole[3..]).all(|(page, scan)| page.resume.as_ref().unwrap().start == scan.start)
+        );
+        writer.commit().await.expect("nobody is in the way");
+
+        let reader = database.begin(TxnOptions::default()).expect("the clock answers");
+        let limited = [scan(0, 3, 0), scan(10, 0, 2 * row_bytes), scan(20, 0, 0)];
+        let pages = reader.scan_many(&limited, 1 << 20).await.expect("read");
+        let found = Vec::from_iter(pages.iter().map(|page| (page.rows.len(), page.resume.is_some())));
+        assert_eq!(found, [(3, true), (2, true), (10, false)]);
     });
 }
 

@@ -8,6 +8,7 @@ use shortcuts::Shortcut;
 
 use super::Transaction;
 use super::bulk::in_index_of;
+use super::intent_batches::{BatchSizes, into_batches};
 use super::refresh::Attempts;
 use crate::Error;
 use crate::buffer::Condition;
@@ -149,22 +150,23 @@ impl Transaction {
     /// Makes intents of all that is buffered; of what a rewind or a savepoint may go back to as well, when it `may_go_back`. The
     /// buffer is emptied only when all are there: until then, a failure changes nothing but that some intents are known.
     pub(super) async fn write_intents(&self, may_go_back: bool) -> Result<(), Error> {
-        let (mut batches, is_first, through, all_written) = {
+        let (mut writes, is_first, through, all_written, sizes) = {
             let mut state = self.state.lock();
             let state = &mut *state;
             let is_first = state.intents.is_empty();
             self.expect_intents(state);
-            let batch_bytes =
-                Shortcut::IntentBatches.part_size(self.gateway.settings.write_batch_bytes, state.buffer.bytes());
-            let batches =
-                if may_go_back { state.buffer.to_spill(batch_bytes) } else { state.buffer.to_batches(batch_bytes) };
-            (batches, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false))
+            let mut writes = if may_go_back { state.buffer.to_spill() } else { state.buffer.to_requests() };
+            state.granted.mark(&mut writes);
+
+            let sizes = self.batch_sizes(state);
+            let is_first = is_first && sizes.may_divide(writes.len(), state.buffer.bytes());
+            (writes, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false), sizes)
         };
-        if is_first && let [first, _, ..] = &mut batches[..] {
+        if is_first {
             // Two who write the same keys meet at the least one, before each can have batches that the other waits for.
-            self.send_writes(vec![first.remove(0)]).await?;
-            batches.retain(|batch| !batch.is_empty());
+            self.send_writes(vec![writes.remove(0)]).await?;
         }
+        let batches = into_batches(writes, sizes);
         let sends = Vec::from_iter(batches.into_iter().map(|batch| self.send_writes(batch)));
         futures::stream::iter(sends).buffer_unordered(BATCHES_AT_ONCE).try_collect::<()>().await?;
 
@@ -181,6 +183,16 @@ impl Transaction {
         Ok(())
     }
 
+    fn batch_sizes(&self, state: &super::State) -> BatchSizes {
+        let settings = &self.gateway.settings;
+        BatchSizes {
+            batch_bytes: Shortcut::IntentBatches.part_size(settings.write_batch_bytes, state.buffer.bytes()),
+            run_bytes: settings.bulk_batch_bytes,
+            anchor_bytes: state.meta.anchor.len(),
+            run_keys_min: self.supports(PutRun::MIXED).then_some(settings.run_keys_min),
+        }
+    }
+
     /// Makes intents of runs, past the buffer. REQUIRES: that is empty, and the transaction has intents already.
     pub(super) async fn write_runs(&self, runs: Vec<(Ingest, Condition)>) -> Result<(), Error> {
         let (requests, all_written) = {
@@ -191,7 +203,13 @@ impl Transaction {
             let requests = Vec::from_iter(runs.into_iter().map(|(run, condition)| {
                 state.intents.insert(run.span.clone(), cap_bytes);
                 let Condition { read_at, expects_absent } = state.complete(condition);
-                Request::from(RequestKind::PutRun(Box::new(PutRun { run, sequence, read_at, expects_absent })))
+                Request::from(RequestKind::PutRun(Box::new(PutRun {
+                    run,
+                    sequence,
+                    read_at,
+                    expects_absent,
+                    is_mixed: false,
+                })))
             }));
             state.spilled_through = sequence;
             self.keep_alive(&mut state);

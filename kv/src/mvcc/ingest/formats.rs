@@ -15,7 +15,8 @@ fn ingested() {
     }
 
     let variants = golden::variants! { Form:
-        Intents(Box::<TxnMeta>::default()), Committed(Done {}),
+        Intents(Box::<TxnMeta>::default()), Committed(Done {}), MixedIntents(Box::<TxnMeta>::default()),
+        MixedCommitted(Done {}),
     };
     golden.oneof(|form| Ingested { form, ..Default::default() }, variants);
 }
@@ -26,10 +27,31 @@ fn ingested_entries() {
     let mut golden = golden::open!("ingested_entries");
     let run = Ingest::of([(&b"a\0"[..], &b"one"[..]), (b"b", b"")].into_iter()).unwrap();
     let txn = TxnMeta { anchor: blob(), write_timestamp: TIMESTAMP, sequence: U32, ..TxnMeta::default() };
-    let forms = golden::variants!(Form: Intents(Box::new(txn)), Committed(Done {}));
+    let forms = golden::variants!(
+        Form: Intents(Box::new(txn.clone())), Committed(Done {}), MixedIntents(Box::new(txn)), MixedCommitted(Done {})
+    );
+
+    let put = RunWrite {
+        key: b"a\0",
+        value: Some(b"one"),
+        sequence: U32,
+        read_at: None,
+        expects_absent: true,
+        locked_at: None,
+    };
+    let delete = RunWrite { key: b"b", value: None, sequence: 0, expects_absent: false, locked_at: Some(7), ..put };
+    let writes = crate::api::PutRun::mixed([put, delete].into_iter()).unwrap().run;
+    let mut versions = CommittedRun::new(TIMESTAMP, true);
+    assert!(versions.add(put.key, put.value, true) && versions.add(delete.key, None, false));
+    let versions = versions.finish().runs;
 
     for (label, form) in forms.into_iter().map(|(label, form)| (label, Some(form))).chain([("first versions", None)]) {
-        let ingested = Ingested { timestamp: TIMESTAMP, runs: vec![run.clone()], form };
+        let runs = match form {
+            Some(Form::MixedIntents(_)) => vec![writes.clone()],
+            Some(Form::MixedCommitted(_)) => versions.clone(),
+            _ => vec![run.clone()],
+        };
+        let ingested = Ingested { timestamp: TIMESTAMP, runs, form };
         golden.message(&format!("{label}, in a command"), &ingested);
 
         let mut number = 0;

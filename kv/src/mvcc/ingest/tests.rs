@@ -5,9 +5,10 @@ use proptest::prelude::*;
 use prost::Message;
 
 use super::*;
+use crate::api::PutRun;
 use crate::engine::{Engine, MemoryEngine, Overlay};
 use crate::keys;
-use crate::mvcc::{WriteMode, write};
+use crate::mvcc::{Unwritten, WriteMode, write};
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -83,7 +84,37 @@ proptest! {
             let mode = WriteMode::Intent { txn: &txn, sequence: 9 };
             write(&mut overlay, &mut expected, key, Some(value.clone().into()), mode).unwrap();
         }
-        let replicated = Ingested::decode(&Ingested::intents(txn, run, &mut stats).encode_to_vec()[..]).unwrap();
+        new.keys().for_each(|key| Unwritten::default().count_key(&mut stats, key));
+        let replicated = Ingested::decode(&Ingested::intents(txn, run, false, &mut stats).encode_to_vec()[..]).unwrap();
+        prop_assert_eq!((replicated.to_batch(), stats), (overlay.into_batch(), expected));
+    }
+
+    #[test]
+    fn a_mixed_run_gives_each_intent_its_own_sequence_number(
+        new in rows(),
+        details in prop::collection::vec((any::<u32>(), 0..33_u32, any::<bool>()), 80),
+        anchor_bytes in 1..200_usize,
+    ) {
+        let writes = Vec::from_iter(entries(&new).zip(details).map(|((key, value), (sequence, shift, deletes))| RunWrite {
+            key,
+            value: (!deletes).then_some(value),
+            sequence: sequence.checked_shr(shift).unwrap_or(0),
+            read_at: None,
+            expects_absent: false,
+            locked_at: deletes.then_some(shift),
+        }));
+        let Some(put) = PutRun::mixed(writes.iter().copied()) else { return Ok(()) };
+        let (anchor, write_timestamp) = (vec![7; anchor_bytes].into(), Timestamp::new(5, 1));
+        let txn = TxnMeta { anchor, write_timestamp, relaxed: true, gateway: 3, isolation: 1, ..TxnMeta::default() };
+
+        let (reader, mut stats, mut expected) = (MemoryEngine::new().snapshot(), MvccStats::default(), MvccStats::default());
+        let mut overlay = Overlay::new(&*reader);
+        for RunWrite { key, value, sequence, .. } in writes {
+            let mode = WriteMode::Intent { txn: &txn, sequence };
+            write(&mut overlay, &mut expected, key, value.map(Bytes::copy_from_slice), mode).unwrap();
+            Unwritten::default().count_key(&mut stats, key);
+        }
+        let replicated = Ingested::decode(&Ingested::intents(txn, put.run, true, &mut stats).encode_to_vec()[..]).unwrap();
         prop_assert_eq!((replicated.to_batch(), stats), (overlay.into_batch(), expected));
     }
 }

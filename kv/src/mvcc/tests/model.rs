@@ -184,8 +184,10 @@ impl World {
         }
         let outcome = self
             .change(|overlay, stats| {
-                let outcome = resolve_span(overlay, stats, b"", b"", &resolution, usize::MAX);
-                outcome.inspect(|outcome| overlay.write_run(&outcome.committed))
+                let mut run = CommittedRun::new(timestamp, resolved % 2 == 0);
+                let outcome = resolve_span(overlay, stats, (b"", b""), &resolution, usize::MAX, Some(&mut run));
+                overlay.write_run(&run.finish());
+                outcome
             })
             .expect("resolves");
         assert_eq!((outcome.resolved, outcome.resume), (resolved, None));

@@ -240,13 +240,18 @@ impl Runner {
         let words = args.words[2..].to_vec();
         let max_bytes = usize::try_from(args.number("max_bytes")).ok().filter(|max| *max > 0).unwrap_or(usize::MAX);
         let outcome = self.change(|overlay, stats| {
-            let outcome = match words[..] {
-                [key] => resolve_key(overlay, stats, key.as_bytes(), &resolution)
-                    .map(|found| ResolveOutcome { resolved: u64::from(found), ..ResolveOutcome::default() }),
-                [start, end] => resolve_span(overlay, stats, start.as_bytes(), end.as_bytes(), &resolution, max_bytes),
-                _ => resolve_span(overlay, stats, b"", b"", &resolution, max_bytes),
+            let span = match words[..] {
+                [key] => {
+                    let found = resolve_key(overlay, stats, key.as_bytes(), &resolution)?;
+                    return Ok(ResolveOutcome { resolved: u64::from(found), resume: None });
+                }
+                [start, end] => (start.as_bytes(), end.as_bytes()),
+                _ => (&b""[..], &b""[..]),
             };
-            outcome.inspect(|outcome| overlay.write_run(&outcome.committed))
+            let mut run = CommittedRun::new(timestamp, true);
+            let outcome = resolve_span(overlay, stats, span, &resolution, max_bytes, Some(&mut run));
+            overlay.write_run(&run.finish());
+            outcome
         })?;
         let rest = outcome.resume.as_ref().map_or(String::new(), |rest| format!(", resume {}", show_span(rest)));
         Ok(format!("{} resolved{rest}", outcome.resolved))

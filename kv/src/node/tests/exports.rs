@@ -186,7 +186,7 @@ fn an_intent_counts_at_its_commit_timestamp() {
             let cluster = start(Cluster::new(1103), 1).await;
             let txn = transaction(fill_two_ranges(&cluster).await);
             let write = if is_run {
-                let put = PutRun { run: run_of("b"), sequence: 1, read_at: None, expects_absent: true };
+                let put = PutRun { run: run_of("b"), sequence: 1, expects_absent: true, ..PutRun::default() };
                 RequestKind::PutRun(Box::new(put))
             } else {
                 RequestKind::Put(Put { key: row("b"), value: "new".into(), sequence: 1, ..Put::default() })

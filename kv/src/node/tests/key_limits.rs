@@ -212,7 +212,7 @@ fn oversized_keys_that_an_earlier_release_left_in_the_log_are_applied() {
         writes.batch.put([&keys::key_local_prefix(&txn.anchor)[..], b"t", &txn.id.to_bytes()].concat(), "");
         writes.batch.put(keys::replicated_locks(&txn.anchor), "");
         let run = Ingest::of([(&long_key(3, 0, 40_000)[..], &b""[..])].into_iter()).unwrap();
-        writes.ingested = Some(Box::new(Ingested::intents(txn.clone(), run, &mut MvccStats::default())));
+        writes.ingested = Some(Box::new(Ingested::intents(txn.clone(), run, false, &mut MvccStats::default())));
 
         let (boundary, mut range) = (long_key(b'x', 1, 40_000), held.replica.descriptor());
         range.generation += 1;

@@ -8,7 +8,7 @@ use crate::api::*;
 use crate::directory::DATA_RANGE_ID;
 use crate::mvcc;
 
-fn transaction(cluster: &Cluster, number: u128) -> TxnMeta {
+pub(super) fn transaction(cluster: &Cluster, number: u128) -> TxnMeta {
     let (id, now) = (TxnId::from_random(number), cluster.now(1));
     let (read_timestamp, write_timestamp, begin_timestamp) = (now, now, now);
     TxnMeta {
@@ -22,12 +22,12 @@ fn transaction(cluster: &Cluster, number: u128) -> TxnMeta {
     }
 }
 
-async fn send(cluster: &Cluster, txn: &TxnMeta, kind: RequestKind) -> Result<BatchResponse, KvError> {
+pub(super) async fn send(cluster: &Cluster, txn: &TxnMeta, kind: RequestKind) -> Result<BatchResponse, KvError> {
     let header = BatchHeader { txn: Some(txn.clone()), no_wait: true, ..BatchHeader::default() };
     cluster.send_batch(1, BatchRequest { header, requests: vec![kind.into()] }).await
 }
 
-fn run_of(numbers: impl Iterator<Item = usize>, value: &[u8]) -> Ingest {
+pub(super) fn run_of(numbers: impl Iterator<Item = usize>, value: &[u8]) -> Ingest {
     let keys = Vec::from_iter(numbers.map(|number| row(&format!("{number:04}"))));
     Ingest::of(keys.iter().map(|key| (&key[..], value))).expect("it has entries")
 }
@@ -35,17 +35,17 @@ fn run_of(numbers: impl Iterator<Item = usize>, value: &[u8]) -> Ingest {
 /// Of the even keys below 1,000.
 fn put_run() -> RequestKind {
     let run = run_of((0..1_000).step_by(2), b"new");
-    RequestKind::PutRun(Box::new(PutRun { run, sequence: 1, read_at: None, expects_absent: true }))
+    RequestKind::PutRun(Box::new(PutRun { run, sequence: 1, expects_absent: true, ..PutRun::default() }))
 }
 
-async fn commit(cluster: &Cluster, txn: &TxnMeta, timestamp: Timestamp) {
+pub(super) async fn commit(cluster: &Cluster, txn: &TxnMeta, timestamp: Timestamp) {
     let (span, status) = (Span { start: row("0"), end: row("9") }, TxnStatus::Committed as i32);
     let resolve = ResolveIntents { span, txn: txn.id, status, timestamp, ..ResolveIntents::default() };
     cluster.send(1, RequestKind::ResolveIntents(resolve)).await.expect("resolved");
 }
 
 /// The intents and the live keys of all ranges, whose statistics must be exact.
-fn count(cluster: &Cluster) -> (i64, i64) {
+pub(super) fn count(cluster: &Cluster) -> (i64, i64) {
     let all = cluster.node(1).store().all().into_iter().filter(|(id, _)| *id >= DATA_RANGE_ID);
     all.fold((0, 0), |(intents, live), (_, held)| {
         let (state, reader) = held.replica.snapshot().expect("read");
@@ -56,7 +56,7 @@ fn count(cluster: &Cluster) -> (i64, i64) {
 }
 
 #[test]
-fn a_run_of_puts_is_replicated_packed_where_its_span_is_vacant() {
+fn a_run_of_puts_is_replicated_packed() {
     for is_vacant in [true, false] {
         simulate(620, async {
             let mut cluster = Cluster::of(620, 3).await;
@@ -69,7 +69,7 @@ fn a_run_of_puts_is_replicated_packed_where_its_span_is_vacant() {
             assert_eq!(cluster.get(1, "0500").await.expect("read"), None);
             let written = send(&cluster, &txn, put_run()).await.expect("written").write_timestamp;
             assert!(written > read_at, "read_protected");
-            assert_eq!(logged() - before < 500 * 20, is_vacant, "{} bytes went through the log", logged() - before);
+            assert!(logged() - before < 500 * 20, "{} bytes went through the log", logged() - before);
             let again = send(&cluster, &txn, put_run()).await.expect("it may come twice").write_timestamp;
             assert_eq!((again, count(&cluster)), (written, (500, 1)));
             commit(&cluster, &txn, written).await;

@@ -1,10 +1,11 @@
 //! A sorted run of a bulk load, as one request.
 
+use std::ops::Range;
+
 use bytes::Bytes;
-use clock::Timestamp;
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::{Put, Span};
+use super::Span;
 
 /// See [`RequestKind::Ingest`](super::RequestKind::Ingest).
 #[derive(Clone, PartialEq, prost::Message)]
@@ -17,47 +18,60 @@ pub struct Ingest {
     packed: Bytes,
 }
 
-/// See [`RequestKind::PutRun`](super::RequestKind::PutRun).
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct PutRun {
-    /// The keys with their values.
-    #[prost(message, required, tag = "1")]
-    pub run: Ingest,
-    /// [`Put::sequence`], the same for all.
-    #[prost(uint32, tag = "2")]
-    pub sequence: u32,
-    /// [`Put::read_at`] of each.
-    #[prost(message, optional, tag = "3")]
-    pub read_at: Option<Timestamp>,
-    /// [`Put::expects_absent`] of each.
-    #[prost(bool, tag = "4")]
-    pub expects_absent: bool,
+/// Packs a run entry by entry.
+#[derive(Debug, Default)]
+pub struct RunBuilder {
+    packed: Vec<u8>,
+    /// Where the last key lies in `packed`.
+    last_key: Range<usize>,
 }
 
-impl PutRun {
-    /// The requests that it stands for.
-    pub fn puts(&self) -> impl Iterator<Item = Put> {
-        let PutRun { ref run, sequence, read_at, expects_absent } = *self;
-        run.entries().map(move |(key, value)| {
-            let [key, value] = [key, value].map(|part| run.packed.slice_ref(part));
-            Put { key, value, sequence, read_at, expects_absent, ..Put::default() }
-        })
+impl RunBuilder {
+    /// Appends a key, whose value is `header` followed by `value`.
+    pub fn push(&mut self, key: &[u8], header: &[u8], value: &[u8]) {
+        let packed = &mut self.packed;
+        encode_varint(key.len() as u64, packed);
+        self.last_key = packed.len()..packed.len() + key.len();
+        packed.extend_from_slice(key);
+
+        encode_varint((header.len() + value.len()) as u64, packed);
+        packed.extend_from_slice(header);
+        packed.extend_from_slice(value);
+    }
+
+    /// Bytes of its keys and values, about.
+    pub fn size_bytes(&self) -> usize {
+        self.packed.len()
+    }
+
+    /// `None` if it has no entries.
+    pub fn finish(self) -> Option<Ingest> {
+        let (first, _) = take_entry(&mut &self.packed[..])?;
+        let span =
+            Span { start: Bytes::copy_from_slice(first), end: [&self.packed[self.last_key], &[0]].concat().into() };
+        Some(Ingest { span, packed: self.packed.into() })
     }
 }
 
 impl Ingest {
     /// Of keys with their values; `None` if there are none. A range refuses it unless the keys are strictly ascending.
     pub fn of<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Option<Ingest> {
-        let (mut packed, mut first, mut last) = (Vec::new(), None, None);
-        for (key, value) in entries {
-            (first, last) = (first.or(Some(key)), Some(key));
-            for part in [key, value] {
-                encode_varint(part.len() as u64, &mut packed);
-                packed.extend_from_slice(part);
-            }
+        let mut run = RunBuilder::default();
+        entries.for_each(|(key, value)| run.push(key, &[], value));
+        run.finish()
+    }
+
+    /// The run of the entries whose flag is set; `None` if there are none. REQUIRES: there is a flag for each.
+    pub fn retained(&self, flags: &[bool]) -> Option<Ingest> {
+        if !flags.is_empty() && flags.iter().all(|is_kept| *is_kept) {
+            return Some(self.clone());
         }
-        let span = Span { start: Bytes::copy_from_slice(first?), end: [last?, &[0]].concat().into() };
-        Some(Ingest { span, packed: packed.into() })
+        Ingest::of(self.entries().zip(flags).filter_map(|(entry, is_kept)| is_kept.then_some(entry)))
+    }
+
+    /// A key or value of its own, without a copy. It holds on to the whole run.
+    pub fn share(&self, part: &[u8]) -> Bytes {
+        self.packed.slice_ref(part)
     }
 
     /// Its keys with their values.
@@ -68,7 +82,7 @@ impl Ingest {
 
     /// Its keys, each of which holds on to all of it.
     pub fn keys(&self) -> impl Iterator<Item = Bytes> {
-        self.entries().map(|(key, _)| self.packed.slice_ref(key))
+        self.entries().map(|(key, _)| self.share(key))
     }
 
     /// Bytes of its keys and values, about.

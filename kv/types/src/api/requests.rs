@@ -107,8 +107,7 @@ pub enum RequestKind {
     /// yet, as of an index that is being filled. A batch of these has no other requests, and their spans ascend.
     #[prost(message, tag = "24")]
     Ingest(Ingest),
-    /// As a `Put` for each key of a sorted run, by a transaction that goes on; but many times cheaper where the run's span holds
-    /// nothing yet. It is alone in its batch.
+    /// As a `Put` or `Delete` for each key of a sorted run, by a transaction that goes on. It is alone in its batch.
     #[prost(message, boxed, tag = "25")]
     PutRun(Box<PutRun>),
     /// Commits, rolls back or moves a prepared transaction.

@@ -239,14 +239,10 @@ impl<'p> Reader<'p> {
     /// rows are fetched by key in one batch. Readers beyond [`LOOKUP_BATCH_BYTES`] get an empty page.
     ///
     /// With `shares_scans`, adjacent spans are read by one scan. It is cleared if that serves few of them.
-    pub(super) async fn next_pages(
-        readers: &mut [Self],
-        shares_scans: &mut bool,
-        can_limit_spans: bool,
-    ) -> Result<Vec<Vec<KeyValue>>> {
+    pub(super) async fn next_pages(readers: &mut [Self], shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
         let wanted_at_home =
             Vec::from_iter(readers.iter().map(|reader| reader.is_at_home().then_some(reader.page_rows)));
-        let mut pages = Self::read_together(readers.iter_mut().collect(), shares_scans, can_limit_spans).await?;
+        let mut pages = Self::read_together(readers.iter_mut().collect(), shares_scans).await?;
 
         // The lookups that found too little at home share one round trip to the other regions.
         let (mut continuing, mut short_pages) = (Vec::new(), Vec::new());
@@ -256,16 +252,12 @@ impl<'p> Reader<'p> {
                 short_pages.push(page);
             }
         }
-        let remote = Self::read_together(continuing, shares_scans, can_limit_spans).await?;
+        let remote = Self::read_together(continuing, shares_scans).await?;
         short_pages.into_iter().zip(remote).for_each(|(page, more)| page.extend(more));
         Ok(pages)
     }
 
-    async fn read_together(
-        mut readers: Vec<&mut Self>,
-        shares_scans: &mut bool,
-        can_limit_spans: bool,
-    ) -> Result<Vec<Vec<KeyValue>>> {
+    async fn read_together(mut readers: Vec<&mut Self>, shares_scans: &mut bool) -> Result<Vec<Vec<KeyValue>>> {
         let Some(first) = readers.first() else { return Ok(Vec::new()) };
         let (transaction, options, page_rows) = (first.transaction, first.options(), first.page_rows);
         for reader in readers.iter_mut().filter(|reader| reader.is_between_spans()) {
@@ -282,7 +274,6 @@ impl<'p> Reader<'p> {
             span_rows: page_rows.min(KEYS_MAX),
             span_bytes: Shortcut::ScanPages.page_bytes(LOOKUP_PAGE_BYTES as usize, 0) as u64,
             total_bytes: LOOKUP_BATCH_BYTES as u64,
-            can_limit_spans,
         };
         let scanned = fill_together(scans, transaction, limits, shares_scans).await?;
         readers[0].count.rows += scanned;

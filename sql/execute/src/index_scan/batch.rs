@@ -10,6 +10,7 @@
 //! spans share a request.
 
 use futures::future::try_join_all;
+use kv_types::version::Feature;
 use shortcuts::Shortcut;
 use sql_error::SqlError;
 use txn::{KeyValue, Page, ReadKind, ScanRequest, Transaction};
@@ -28,6 +29,8 @@ const SHARED_SPANS_MIN: usize = 16;
 /// A shared scan may read this multiple of the rows that its spans need.
 const SHARED_ROWS_FACTOR: u64 = 2;
 
+const SPAN_LIMITS: Feature = Feature::v6("a limit for each scan of a batch");
+
 /// How much a batch reads. No limit is zero.
 #[derive(Clone, Copy)]
 pub(crate) struct BatchLimits {
@@ -35,8 +38,6 @@ pub(crate) struct BatchLimits {
     pub span_bytes: u64,
     /// No further requests start after this much was read.
     pub total_bytes: u64,
-    /// Whether the ranges can limit the page of each span in a request.
-    pub can_limit_spans: bool,
 }
 
 /// One request, and the buckets that it serves.
@@ -63,7 +64,7 @@ pub(crate) async fn fill_together(
             buckets.sort_by(|one, other| one.start().cmp(other.start()));
         }
         let groups = group(&mut buckets, is_shared);
-        let is_batched = limits.can_limit_spans && groups.len() > 1 && Shortcut::ScanBatches.is_taken();
+        let is_batched = transaction.supports(SPAN_LIMITS) && groups.len() > 1 && Shortcut::ScanBatches.is_taken();
         let (mut searched, mut scanned): (Vec<_>, Vec<_>) =
             groups.into_iter().partition(|group| group.is_search() || (is_batched && group.members.len() == 1));
         for groups in searched.chunks_mut(SEARCHED_SPANS_MAX) {

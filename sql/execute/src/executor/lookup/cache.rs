@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kv_types::version::Feature;
 use sql_context::memory::{Account, PIECE_BYTES};
 use sql_plan::physical::{PhysicalPlan, Scan};
 use sql_storage::pack;
@@ -17,8 +16,6 @@ use txn::KeyValue;
 use crate::executor::buffer::KeyMap;
 use crate::executor::scan::{Decoders, TableScan};
 use crate::executor::{Execution, Reader, Result, aside, aside_async};
-
-const SPAN_LIMITS: Feature = Feature::v6("a limit for each scan of a batch");
 
 /// A cache that has reached this size is emptied before the next batch is added.
 const CACHE_BYTES_MAX: usize = 2 * PIECE_BYTES;
@@ -46,7 +43,6 @@ pub(in crate::executor) struct LookupCache<'p> {
     outgrown: BTreeSet<usize>,
     /// Whether one scan has been serving most lookups with adjacent spans.
     shares_scans: bool,
-    can_limit_spans: bool,
     /// Its spans depend on settings too: a setting may prune its partition, and the time zone rounds a value to a date.
     pub follows_settings: bool,
     account: Option<Arc<Account>>,
@@ -71,7 +67,6 @@ impl<'p> LookupCache<'p> {
             overruns: 0,
             outgrown: BTreeSet::new(),
             shares_scans: true,
-            can_limit_spans: run.running.resources.peers.network.require(SPAN_LIMITS).is_ok(),
             account: run.account.clone(),
         }
     }
@@ -159,11 +154,9 @@ impl<'p> LookupCache<'p> {
     async fn extend_pages(&mut self, lookups: Range<usize>) -> Result<usize> {
         (self.current, self.opened, self.overruns) = (None, 0, 0);
         let account = self.account.as_deref();
-        let pages = aside_async(
-            account,
-            Reader::next_pages(&mut self.readers[lookups.clone()], &mut self.shares_scans, self.can_limit_spans),
-        )
-        .await?;
+        let pages =
+            aside_async(account, Reader::next_pages(&mut self.readers[lookups.clone()], &mut self.shares_scans))
+                .await?;
 
         let bytes = pages.iter().flatten().map(|row| size_of::<KeyValue>() + row.value.len()).sum();
         aside(account, || {
