@@ -23,7 +23,6 @@ mod locking;
 mod mvcc_stats;
 mod newest_write;
 mod prepared;
-mod put_run;
 mod region_trace;
 mod requests;
 mod responses;
@@ -40,7 +39,6 @@ pub use locking::{AcquireLock, CarriedLock, CarriedLocks, LockInfo, LockStrength
 pub use mvcc_stats::MvccStats;
 pub use newest_write::NewestWrite;
 pub use prepared::{Prepared, UpdatePrepared};
-pub use put_run::{PutRun, RunWrite};
 pub use region_trace::{RegionTrace, RegionTrips};
 pub use requests::*;
 pub use responses::*;

@@ -1,11 +1,15 @@
 //! Requests, one message each. Spans are `[start, end)`; keys are the full keys of the keyspace.
 
+mod put_run;
+
+pub use put_run::{PutRun, RunWrite};
+
 use bytes::Bytes;
 use clock::Timestamp;
 
 use super::{
-    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, NewestWrite, Prepared, PutRun,
-    Refresh, SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
+    AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, NewestWrite, Prepared, Refresh,
+    SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
 };
 use crate::descriptor::RangeDescriptor;
 

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use clock::Timestamp;
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::{Delete, Ingest, Put, Request, RequestKind, RunBuilder};
+use super::{Delete, Put, Request, RequestKind};
+use crate::api::{Ingest, RunBuilder};
 use crate::version::Feature;
 
 const DELETES: u8 = 1;
