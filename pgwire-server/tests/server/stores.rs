@@ -24,11 +24,13 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 use crate::support::Node;
 
 /// The parts of a new fixture. Existing fixtures depend on these scripts, so add a part instead of editing one.
-const PARTS: [&str; 5] = ["types", "objects", "basic", "rich", "text-rules"];
+const PARTS: [&str; 6] = ["types", "objects", "basic", "rich", "text-rules", "large"];
 /// Starts the line of a script that switches to another database, as in psql.
 const CONNECT: &str = "\\c ";
 /// Formats that no release wrote.
 const UNRELEASED_FORMATS: [u32; 2] = [2, 3];
+/// Ends the name of a fixture that only a build with RocksDB can open.
+const ROCKSDB_SUFFIX: &str = "-rocksdb.tar.xz";
 const FINALIZATION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The sorted rows of each relation, by database and name.
@@ -40,9 +42,7 @@ async fn stores_of_every_format_open() -> Result<()> {
     let current = current_format().await?;
     let archive = |format: u32| fixtures().join(format!("format-{format}.tar.xz"));
 
-    if !archive(current).exists() && std::env::var("MERIDIAN_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
-        record(&archive(current)).await?;
-    }
+    record_if_missing(&archive(current), "fjall").await?;
     for format in (1..=current).filter(|format| !UNRELEASED_FORMATS.contains(format)) {
         ensure!(
             archive(format).exists(),
@@ -53,7 +53,9 @@ async fn stores_of_every_format_open() -> Result<()> {
     let mut checks = Vec::new();
     for entry in fixtures().read_dir()? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "xz") {
+        if path.extension().is_some_and(|extension| extension == "xz")
+            && !path.to_string_lossy().ends_with(ROCKSDB_SUFFIX)
+        {
             checks.push(async move { check(&path, current).await.with_context(|| path.display().to_string()) });
         }
     }
@@ -213,13 +215,18 @@ async fn check(archive: &Path, current_format: u32) -> Result<()> {
     node.stop().await
 }
 
-async fn record(archive: &Path) -> Result<()> {
+async fn record_if_missing(archive: &Path, engine: &str) -> Result<()> {
+    if archive.exists() || !std::env::var("MERIDIAN_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
+        return Ok(());
+    }
+
     let directory = tempfile::tempdir()?;
     let root = directory.path();
     let parts = PARTS.join(" ");
 
-    let node = Node::start(&root.join("data")).await?;
     for part in PARTS {
+        let flags = ["start-single-node", "--insecure", "--storage-engine", engine];
+        let node = Node::start_with(&root.join("data"), &flags).await?;
         let mut client = node.connect().await?;
         for statement in statements(&format!("{part}.sql"))? {
             match statement.strip_prefix(CONNECT) {
@@ -227,9 +234,9 @@ async fn record(archive: &Path) -> Result<()> {
                 None => client.batch_execute(&statement).await.context(statement)?,
             }
         }
+        // Recovery makes table files of each part but the last, which opening the fixture must replay.
+        node.kill().await?;
     }
-    // Without a clean shutdown, opening the fixture also replays the log.
-    node.kill().await?;
 
     // The read scripts also write, so they run on a copy.
     let copy = tempfile::tempdir()?;

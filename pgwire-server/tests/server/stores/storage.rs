@@ -82,6 +82,20 @@ async fn stores_of_every_format_convert() -> Result<()> {
     futures::future::try_join_all([1, 4, 5, 6].map(check)).await.map(drop)
 }
 
+#[cfg(feature = "rocksdb")]
+#[tokio::test]
+#[ignore = "slow"]
+async fn rocksdb_stores_of_every_format_open() -> Result<()> {
+    let current = current_format().await?;
+    let archive = |format: u32| fixtures().join(format!("format-{format}{ROCKSDB_SUFFIX}"));
+
+    record_if_missing(&archive(current), "rocksdb").await?;
+    for format in 6..=current {
+        check(&archive(format), current).await.with_context(|| archive(format).display().to_string())?;
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn new_formats_wait_for_finalization() -> Result<()> {
     let directory = tempfile::tempdir()?;
