@@ -19,10 +19,13 @@ pub(super) struct BatchSizes {
 }
 
 impl BatchSizes {
-    /// Whether so many writes of so many bytes may become several batches.
-    pub fn may_divide(&self, writes: usize, bytes: usize) -> bool {
-        let may_have_run = self.run_keys_min.is_some_and(|keys_min| writes > Shortcut::SortedRuns.threshold(keys_min));
-        writes > 1 && (bytes > self.batch_bytes || may_have_run)
+    /// Whether the writes may become several batches.
+    pub fn may_divide(&self, writes: &[Request]) -> bool {
+        let [before_last @ .., _] = writes else { return false };
+        let may_have_run =
+            self.run_keys_min.is_some_and(|keys_min| writes.len() > Shortcut::SortedRuns.threshold(keys_min));
+        let bytes: usize = before_last.iter().map(|request| cost(&write_of(request))).sum();
+        !before_last.is_empty() && (bytes >= self.batch_bytes || may_have_run)
     }
 }
 

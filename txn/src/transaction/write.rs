@@ -159,7 +159,7 @@ impl Transaction {
             state.granted.mark(&mut writes);
 
             let sizes = self.batch_sizes(state);
-            let is_first = is_first && sizes.may_divide(writes.len(), state.buffer.bytes());
+            let is_first = is_first && sizes.may_divide(&writes);
             (writes, is_first, state.meta.sequence, std::mem::replace(&mut state.all_written, false), sizes)
         };
         if is_first {
