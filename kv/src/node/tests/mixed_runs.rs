@@ -47,7 +47,9 @@ async fn outcome(seed: u64, is_packed: bool) -> Result<Vec<KeyValue>, String> {
         2 => _ = send(&cluster, &rival, RequestKind::Put(put(target, "rival", 1))).await.expect("written"),
         3 => _ = cluster.put(1, &format!("{target:04}"), "later").await.expect("written"),
         4 => {
+            pass(1).await;
             cluster.put(1, &format!("{target:04}"), "later").await.expect("written");
+            pass(1).await;
             (txn, special.read_at) = (transaction(&cluster, 1), Some(read_at));
         }
         5 => (special.expects_lock, special.locked_at) = (true, Some(1)),
