@@ -45,7 +45,7 @@ async fn outcome(seed: u64, is_packed: bool) -> Result<Vec<KeyValue>, String> {
         0 => special.expects_absent = true,
         1 => _ = send(&cluster, &txn, RequestKind::Put(put(target, "own", 7))).await.expect("written"),
         2 => _ = send(&cluster, &rival, RequestKind::Put(put(target, "rival", 1))).await.expect("written"),
-        3 => _ = cluster.put(1, &format!("{target:04}"), "later").await.expect("written"),
+        3 => cluster.put(1, &format!("{target:04}"), "later").await.expect("written"),
         4 => {
             pass(1).await;
             cluster.put(1, &format!("{target:04}"), "later").await.expect("written");

@@ -59,11 +59,11 @@ pub struct RunWrite<'a> {
 impl<'a> RunWrite<'a> {
     /// The write of a put or a delete; `None` for other requests.
     pub fn of(request: &'a Request) -> Option<Self> {
-        Some(match request.kind.as_ref()? {
-            &RequestKind::Put(Put { ref key, ref value, sequence, read_at, expects_absent, locked_at, .. }) => {
+        Some(match *request.kind.as_ref()? {
+            RequestKind::Put(Put { ref key, ref value, sequence, read_at, expects_absent, locked_at, .. }) => {
                 RunWrite { key, value: Some(value), sequence, read_at, expects_absent, locked_at }
             }
-            &RequestKind::Delete(Delete { ref key, sequence, read_at, locked_at, .. }) => {
+            RequestKind::Delete(Delete { ref key, sequence, read_at, locked_at, .. }) => {
                 RunWrite { key, value: None, sequence, read_at, expects_absent: false, locked_at }
             }
             _ => return None,
