@@ -3,7 +3,7 @@
 //! ```text
 //!   each row    ─▶ readable? under its own key? NOT NULL and CHECK? ─▶ its entry in each index: there, and its own?
 //!               ─▶ what it refers to: there? a row that it excludes: not there?
-//!   each entry  ─▶ its row: there, and of these values?
+//!   each entry  ─▶ its row: there, and of these values? (only if the index has more entries than the rows have found)
 //!   each large value ─▶ intact? its row: there, and refers to it?
 //! ```
 //!
@@ -11,6 +11,7 @@
 
 mod large_values;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -45,13 +46,18 @@ const PROBLEMS_MAX: usize = 10_000;
 pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Row>, SqlError> {
     let rules = &Rules::of_valid(table, running.functions())?;
     let partition = PartitionConstraint::bind(table, running.functions())?;
-    let mut check = Check { running, table, rules, partition, problems: Vec::new(), slice: TimeSlice::begin() };
+    let (problems, found_entries) = (Vec::new(), BTreeMap::new());
+    let mut check = Check { running, table, rules, partition, problems, found_entries, slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let mut requested_bytes = 0;
         let mut large_values = PageLoader::default();
         let (start, end) = table.index_span(index);
         if index.is_invalid {
             check.report("invalid_index", &start, format!("index \"{}\" needs REINDEX", index.name));
+            continue;
+        }
+        if index.index_id != table.primary.index_id && check.has_only_found_entries(index).await? {
+            check.regions(index).await?;
             continue;
         }
 
@@ -84,6 +90,8 @@ struct Check<'a> {
     rules: &'a Rules,
     partition: PartitionConstraint,
     problems: Vec<Row>,
+    /// How many distinct entries the rows have found in each index, by its ID.
+    found_entries: BTreeMap<u32, usize>,
     slice: TimeSlice,
 }
 
@@ -108,8 +116,12 @@ impl Check<'_> {
         self.relations(rows).await?;
         let keys = expected.iter().map(|(.., entry)| entry.key.clone()).collect();
         let entries = self.running.transaction.get_many(keys, LockStrength::None).await?;
+        let mut previous = Bytes::new();
         for ((row, index, Entry { key, value, .. }), entry) in expected.into_iter().zip(entries) {
             if entry.as_ref() == Some(&value) {
+                // An entry names one row, and that row's entries come in order.
+                *self.found_entries.entry(index.index_id).or_default() += usize::from(key != previous);
+                previous = key;
                 continue;
             }
             let other = entry.map(|entry| row_key_of_entry(table, &entry));
@@ -124,6 +136,23 @@ impl Check<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether each entry of an index has been found by its row. Looking up an entry's row computes all entries of that row, which
+    /// is quadratic for an inverted index. REQUIRES: all rows have been checked.
+    async fn has_only_found_entries(&mut self, index: &IndexDescriptor) -> Result<bool, SqlError> {
+        let (start, end) = self.table.index_span(index);
+        let mut request = ScanRequest { max_rows: PAGE_ROWS, ..ScanRequest::over(start, end) };
+        let (mut count, mut requested_bytes) = (0, 0);
+        loop {
+            self.slice.give_way().await;
+            request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut requested_bytes);
+            let page = self.running.transaction.scan(&request).await?;
+            count += page.rows.len();
+            let Some(rest) = page.resume else { break };
+            request = request.resumed(rest);
+        }
+        Ok(count == self.found_entries.get(&index.index_id).copied().unwrap_or(0))
     }
 
     /// Checks `unique_over_regions`.
