@@ -342,13 +342,15 @@ impl Replica {
             self.load.forget()
         }
         let served = self.served();
-        let is_hot = cluster.heat(served.requests(), served.busy_ms) > 1.0;
-        if is_hot { self.split_finder.watch(now) } else { self.split_finder.forget() }
+        let heat = cluster.heat(served.requests(), served.busy_ms);
+        if heat > 1.0 { self.split_finder.watch(now, heat) } else { self.split_finder.forget() }
     }
 
     /// The key that would divide what it serves, if that is much.
     pub fn load_split_key(&self) -> Option<Bytes> {
-        self.split_finder.found().filter(|key| self.is_inside(key))
+        // Commits in two phases pay only if another node can take one of the leases.
+        let has_peers = self.view.read().descriptor.voters().count() > 1;
+        self.split_finder.found(has_peers).filter(|key| self.is_inside(key))
     }
 
     /// Whether a split at the key would make two ranges of it.
