@@ -41,3 +41,19 @@ fn forgetting_spares_what_is_newer() {
     cache.forget(&old);
     assert!(cache.get(b"b").is_some());
 }
+
+#[test]
+fn a_full_cache_keeps_the_ranges_that_are_used() {
+    let mut cache = RangeCache { capacity: 20, ..RangeCache::default() };
+    let mut lookups = 0;
+    for number in 100..1_000 {
+        if cache.get(b"0").is_none() {
+            lookups += 1;
+            cache.insert(range(1, "0", "1", 1));
+        }
+        let (start, end) = (number.to_string().into(), format!("{number}z").into());
+        cache.insert(RangeDescriptor { start, end, ..range(number, "", "", 1) });
+        assert!(cache.by_start.len() <= 20);
+    }
+    assert!(lookups < 100, "the lowest range was looked up {lookups} times");
+}
