@@ -39,6 +39,9 @@ pub const ROOT_END: &[u8] = &[keys::META, keys::TABLE, 0];
 /// How many entries a lookup brings along.
 const LOOKUP_ENTRIES: u64 = 16;
 
+/// How many entries a page of a listing has at most.
+const LISTING_ENTRIES_MAX: u64 = 4_096;
+
 /// How often a lookup is tried whose timestamp is collected under it.
 const LOOKUP_ATTEMPTS: u32 = 8;
 
@@ -47,7 +50,13 @@ const LOOKUP_ATTEMPTS: u32 = 8;
 /// # Errors
 /// As any read; `Invalid` for an entry that cannot be read.
 pub async fn lookup(sender: &dyn Sender, start: Bytes, timeout_ms: u64) -> Result<Vec<RangeDescriptor>, KvError> {
-    scan_entries(sender, start, BatchHeader { timeout_ms, ..BatchHeader::default() }).await
+    scan_entries(sender, start, BatchHeader { timeout_ms, max_rows: LOOKUP_ENTRIES, ..BatchHeader::default() }).await
+}
+
+/// The next page of a listing that has `listed` entries so far. Pages grow, so that neither a short nor a long listing wastes much.
+pub(crate) async fn list(sender: &dyn Sender, start: Bytes, listed: usize) -> Result<Vec<RangeDescriptor>, KvError> {
+    let max_rows = (listed as u64).clamp(LOOKUP_ENTRIES, LISTING_ENTRIES_MAX);
+    scan_entries(sender, start, BatchHeader { max_rows, ..BatchHeader::default() }).await
 }
 
 /// [`lookup`] at the nearest replica, whose entries may lag further.
@@ -56,14 +65,14 @@ pub(crate) async fn lookup_nearby(
     start: Bytes,
     timeout_ms: u64,
 ) -> Result<Vec<RangeDescriptor>, KvError> {
-    scan_entries(sender, start, BatchHeader { timeout_ms, inconsistent: true, ..BatchHeader::default() }).await
+    let header = BatchHeader { timeout_ms, max_rows: LOOKUP_ENTRIES, inconsistent: true, ..BatchHeader::default() };
+    scan_entries(sender, start, header).await
 }
 
 async fn scan_entries(sender: &dyn Sender, start: Bytes, header: BatchHeader) -> Result<Vec<RangeDescriptor>, KvError> {
     // The root is read by itself: to read on, the range behind it would have to be looked up.
     let end = if start < ROOT_END { Bytes::from_static(ROOT_END) } else { keys::meta_end() };
     let scan = Scan { start, end, ..Scan::default() };
-    let header = BatchHeader { max_rows: LOOKUP_ENTRIES, ..header };
     let batch = BatchRequest { header, requests: vec![RequestKind::Scan(scan).into()] };
     let mut attempts = 1..LOOKUP_ATTEMPTS;
     let response = loop {

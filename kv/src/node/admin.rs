@@ -260,7 +260,7 @@ impl Shared {
         let mut found: Vec<RangeDescriptor> = Vec::new();
         let mut position = start;
         while position < end {
-            let entries = directory::lookup(&*self.router, keys::meta_scan_start(&position), 0).await?;
+            let entries = directory::list(&*self.router, keys::meta_scan_start(&position), found.len()).await?;
             let Some(last) = entries.last() else { break };
             let next = last.end.clone();
             // A lagging entry covers what its successors hold too: the newest word on each position counts.
