@@ -37,7 +37,7 @@ use kv::stall::StallMonitor;
 use raft_groups::network::{BoundedListener, GrpcConfig, GrpcTransport};
 use raft_groups::{GroupConfig, NodeId, Transport, WalOptions};
 use sql::destination::Root;
-use sql::{ColumnCacheSize, ColumnFileRoom, SqlError, SqlNode, SqlNodeConfig, SqlSettings};
+use sql::{ColumnCacheSize, ColumnFileRoom, SqlNode, SqlNodeConfig, SqlSettings};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
@@ -436,9 +436,7 @@ async fn start_sql(
         random: random.fork("sql"),
         settings: settings.clone(),
     };
-    let is_unavailable =
-        |error: &SqlError| matches!(error.code, sql::code::SYSTEM_ERROR | sql::code::STATEMENT_COMPLETION_UNKNOWN);
-    let sql = failure::until_available(|| SqlNode::start(config()), is_unavailable);
+    let sql = failure::until_available(|| SqlNode::start(config()), failure::is_transient);
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use kv::liveness::Membership;
 use kv::node::Node;
+use sql::{SqlError, code};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -25,6 +26,11 @@ pub(super) async fn wait(kv: &Node) -> anyhow::Error {
     }
 }
 
+/// Whether an error of the SQL layer's start may pass: an outage, or a conflict with other nodes' transactions.
+pub(super) fn is_transient(error: &SqlError) -> bool {
+    matches!(error.code, code::SYSTEM_ERROR | code::STATEMENT_COMPLETION_UNKNOWN | code::SERIALIZATION_FAILURE)
+}
+
 /// Repeats a step of the startup while the cluster is unavailable: after an outage, nodes come back minutes apart.
 pub(super) async fn until_available<T, E, F>(step: impl Fn() -> F, is_unavailable: impl Fn(&E) -> bool) -> Result<T, E>
 where
@@ -40,5 +46,19 @@ where
             outcome => return outcome,
         }
         tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_start_is_repeated_after_a_conflict_but_not_after_damage() {
+        let codes = RefCell::new([code::SERIALIZATION_FAILURE, code::SYSTEM_ERROR, code::DATA_CORRUPTED].into_iter());
+        let start = || std::future::ready(Err::<(), _>(SqlError::new(codes.borrow_mut().next().unwrap(), "failed")));
+        assert_eq!(until_available(start, is_transient).await.unwrap_err().code, code::DATA_CORRUPTED);
     }
 }
