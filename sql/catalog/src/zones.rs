@@ -94,6 +94,7 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
         spans.push(span(system_span(), [(SURVIVAL_GOAL.to_owned(), Survival::Region.name().to_owned())].into()));
     }
 
+    let mut tables: Vec<SpanConfig> = Vec::new();
     for table in catalog.stored_tables(database_id) {
         let zones = TableZones { catalog, database, table };
         if !zones.is_configured() {
@@ -109,14 +110,41 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
             );
         }
 
-        spans.extend(zones.of_table());
+        let mut own = zones.of_table().into_iter();
+        let mut whole = own.next().expect("the table's span comes first");
+        whole.end = kv_types::keys::table_prefix(next_possible_table(catalog, table).into()).into();
+        match tables.last_mut() {
+            Some(last) if last.end == whole.start && last.options == whole.options => last.end = whole.end,
+            _ => tables.push(whole),
+        }
+
+        spans.extend(own);
         if let Some(shadow) = table.shadow() {
             // It may have another locality than the public table.
             let zones = TableZones { catalog, database, table: &shadow.table };
             spans.extend(table.shadow_indexes().flat_map(|index| zones.of_index(index)));
         }
     }
+    spans.append(&mut tables);
     spans
+}
+
+/// The first OID after a table's under which rows may lie. Those in between name its indexes, constraints and other objects
+/// without rows, so its zone may cover them, and meet that of the next table. An unknown OID may be another transaction's table.
+fn next_possible_table(catalog: &Catalog, table: &TableDescriptor) -> u32 {
+    let indexes = table.all_indexes().map(|index| index.id);
+    let constraints = table.checks.iter().map(|check| check.id).chain(table.foreign_keys.iter().map(|key| key.id));
+    let parts = BTreeSet::from_iter(indexes.chain(constraints).chain(table.triggers.iter().map(|trigger| trigger.id)));
+
+    let has_no_rows = |id: u32| match catalog.table(id) {
+        Some(other) => !other.kind().has_storage(),
+        None => parts.contains(&id) || catalog.descriptor(id).is_some(),
+    };
+    let mut id = table.id + 1;
+    while has_no_rows(id) {
+        id += 1;
+    }
+    id
 }
 
 /// The spans of an index with all that it inherits in its database, for when that is gone.

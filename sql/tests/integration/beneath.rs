@@ -79,11 +79,15 @@ impl Both {
         self.scan(Span { start: Bytes::from_static(&[keys::TABLE]), end: keys::MAX.into() }).await
     }
 
-    /// How many replicas the zones give each of them.
-    async fn replicas(&self) -> Vec<usize> {
+    async fn zones(&self) -> Zones {
         let rows = self.scan(keys::system_span(b'z')).await;
         let spans = rows.into_iter().flat_map(|row| SpanConfigs::from_value(row.value).expect("readable").spans);
-        let zones = Zones::new(Zone::default(), spans.collect());
+        Zones::new(Zone::default(), spans.collect())
+    }
+
+    /// How many replicas the zones give each stored key.
+    async fn replicas(&self) -> Vec<usize> {
+        let zones = self.zones().await;
         self.stored().await.iter().map(|row| zones.at(&row.key).num_replicas.unwrap_or(3)).collect()
     }
 }
@@ -109,6 +113,38 @@ fn zones_follow_their_tables_and_indexes() {
         };
         tokio::time::timeout(Duration::from_secs(60), forgotten).await.expect("its zones go");
         assert_eq!(both.stored().await, []);
+    });
+}
+
+#[test]
+fn neighbouring_tables_with_one_zone_have_no_boundary_between_them() {
+    in_runtime(async {
+        let mut both = Both::start().await;
+        both.run("ALTER DATABASE postgres CONFIGURE ZONE USING num_replicas = 5").await;
+        for table in ["a", "b", "c"] {
+            let columns = "id serial PRIMARY KEY, n int UNIQUE CHECK (n > 0) REFERENCES a";
+            both.run(&format!("CREATE TABLE {table} ({columns}); CREATE VIEW v{table} AS SELECT 1")).await;
+            both.run(&format!("INSERT INTO {table} DEFAULT VALUES")).await;
+        }
+        let count = |zones: Zones| zones.overlapping(&Bytes::new(), b"").count();
+        assert_eq!(count(both.zones().await), 3, "before the tables, theirs, and after them");
+
+        both.run("ALTER TABLE b CONFIGURE ZONE USING num_replicas = 7").await;
+        assert_eq!(count(both.zones().await), 5);
+        assert_eq!(both.replicas().await, [5, 5, 7, 7, 5, 5]);
+    });
+}
+
+#[test]
+fn a_zone_does_not_cover_a_table_between_its_own() {
+    in_runtime(async {
+        let mut both = Both::start().await;
+        for table in ["a", "b", "c"] {
+            both.run(&format!("CREATE TABLE {table} (k int PRIMARY KEY); INSERT INTO {table} VALUES (1)")).await;
+        }
+        both.run("ALTER TABLE a CONFIGURE ZONE USING num_replicas = 5").await;
+        both.run("ALTER TABLE c CONFIGURE ZONE USING num_replicas = 5").await;
+        assert_eq!(both.replicas().await, [5, 3, 5]);
     });
 }
 
