@@ -216,6 +216,16 @@ pub fn statistics_key(table_id: u32) -> Bytes {
     key(b'}', &table_id.to_be_bytes())
 }
 
+/// The changed rows that nodes have reported for a table since its last analysis: a big-endian `u64`. Since cluster version 6.
+pub fn changed_rows_key(table_id: u32) -> Bytes {
+    key(b'}', &[&table_id.to_be_bytes()[..], b"c"].concat())
+}
+
+/// Changes whenever statistics are published: the table's ID and its [`analyzed_key`] value. Since cluster version 6.
+pub fn last_analysis_key() -> Bytes {
+    key(b'}', &[])
+}
+
 /// A key of the queue of notifications.
 pub fn notifications_key(suffix: &[u8]) -> Bytes {
     key(b'~', suffix)

@@ -79,6 +79,7 @@ pub struct CatalogManager {
     is_awaited: AtomicBool,
     /// The OIDs that this node has taken ahead.
     spare_ids: Mutex<Range<u32>>,
+    last_poll: Mutex<statistics::LastPoll>,
     peers: OnceLock<Weak<dyn CatalogPeers>>,
 }
 
@@ -106,6 +107,7 @@ impl CatalogManager {
             wake: Arc::default(),
             is_awaited: AtomicBool::new(false),
             spare_ids: Mutex::default(),
+            last_poll: Mutex::default(),
             peers: OnceLock::new(),
             use_ended: Notify::new(),
             next_lock: AtomicU64::new(1),

@@ -58,3 +58,24 @@ fn a_disjunction_over_two_tables_restricts_each_by_what_cannot_fail() {
         }
     });
 }
+
+#[test]
+fn changes_through_several_nodes_add_up() {
+    in_runtime(async {
+        let nodes = support::nodes(2, 32, SqlSettings { dropped_poll_ms: 100, ..SqlSettings::default() }).await;
+        let (mut a, mut b) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut a, "CREATE TABLE t (id int PRIMARY KEY)").await.expect("made");
+        run(&mut a, "INSERT INTO t SELECT generate_series(1, 300)").await.expect("filled");
+        run(&mut b, "INSERT INTO t SELECT generate_series(301, 600)").await.expect("filled");
+
+        let analyzed = async {
+            for session in [&mut a, &mut b] {
+                let counted = "SELECT reltuples FROM pg_class WHERE relname = 't'";
+                while run(session, counted).await.expect("read") != [[Datum::Float4(600.0)]] {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), analyzed).await.expect("both nodes get statistics");
+    });
+}

@@ -62,6 +62,9 @@ pub trait CatalogPeers: Send + Sync {
     /// Whether all nodes grant table locks in the order of the stored list.
     fn has_lock_queue(&self) -> bool;
 
+    /// Whether all nodes share their counts of changed rows, and note the last analysis in one key.
+    fn has_shared_statistics(&self) -> bool;
+
     /// The unreachable regions without which the key's range has no quorum, and how long stale reads may go on then.
     fn cut_off_from(&self, key: &[u8]) -> Option<(Vec<String>, Duration)>;
 

@@ -1,11 +1,31 @@
-//! Statistics in the keyspace. Beside those of each table lies a small key that says when they were taken: nodes poll only these.
+//! Statistics in the keyspace. Beside those of each table lies a small key that says when they were taken: nodes scan only these,
+//! and only after the catalog or the key of the last analysis has changed.
 
+use bytes::Bytes;
 use sql_error::SqlError;
 use txn::{LockStrength, TxnOptions};
 
 use super::CatalogManager;
 use crate::peer_message::SyncRequest;
 use crate::{TableStatistics, keys, store};
+
+/// A node that has yet to learn of cluster version 6 publishes without noting it, so at least one poll in so many scans.
+const POLLS_PER_SCAN: u32 = 60;
+
+/// The state that the last complete scan has seen.
+#[derive(Debug, Default)]
+pub(super) struct LastPoll {
+    /// The catalog version, and the value of [`keys::last_analysis_key`].
+    seen: Option<(u64, Bytes)>,
+    skipped: u32,
+}
+
+impl LastPoll {
+    fn may_skip(&mut self, now: Option<&(u64, Bytes)>) -> bool {
+        self.skipped += 1;
+        now.is_some() && self.seen.as_ref() == now && self.skipped < POLLS_PER_SCAN
+    }
+}
 
 impl CatalogManager {
     /// Stores the statistics of a table. This node plans by them at once, the others once they have polled.
@@ -20,11 +40,45 @@ impl CatalogManager {
         }
 
         let (encoded, taken_ns) = (&store::encode(&statistics)?, statistics.taken_ns);
+        let is_shared = self.peers().is_some_and(|peers| peers.has_shared_statistics());
         let written = self.retrying(|transaction| async move {
+            if is_shared {
+                let analysis = [&table.to_be_bytes()[..], &taken_ns.to_be_bytes()].concat();
+                transaction.put(keys::last_analysis_key(), Bytes::from(analysis)).await?;
+                transaction.delete(keys::changed_rows_key(table)).await?;
+            }
             transaction.put(keys::statistics_key(table), encoded.clone()).await?;
             store::write_counter(&transaction, keys::analyzed_key(table), taken_ns).await
         });
         written.await.map(|()| self.current().statistics.install(table, statistics))
+    }
+
+    /// The number of nodes whose changes [`CatalogManager::report_changes`] adds up; 1 before cluster version 6.
+    pub fn reporting_nodes(&self) -> u64 {
+        self.peers()
+            .filter(|peers| peers.has_shared_statistics())
+            .map_or(1, |peers| peers.live_nodes().len() as u64 + 1)
+    }
+
+    /// Adds this node's changed rows to those that all nodes have reported. Once they reach `due_at`, it starts the count anew
+    /// and returns `true`: the caller is to analyze the table.
+    ///
+    /// # Errors
+    /// As any write.
+    pub async fn report_changes(&self, table: u32, rows: u64, due_at: u64) -> Result<bool, SqlError> {
+        let reported = self.retrying(|transaction| async move {
+            let key = keys::changed_rows_key(table);
+            let before = store::read_counter(&transaction, key.clone(), LockStrength::Exclusive).await?;
+            let total = before.unwrap_or(0).saturating_add(rows);
+            store::write_counter(&transaction, key, if total < due_at { total } else { 0 }).await?;
+
+            // The keys of a dropped table are found by this one.
+            if before.is_none() && transaction.get(keys::analyzed_key(table), LockStrength::None).await?.is_none() {
+                store::write_counter(&transaction, keys::analyzed_key(table), 0).await?;
+            }
+            Ok(total >= due_at)
+        });
+        reported.await
     }
 
     /// Asks the live nodes to poll now, and waits briefly for them.
@@ -37,9 +91,16 @@ impl CatalogManager {
     /// # Errors
     /// As any read or write.
     pub async fn poll_statistics(&self) -> Result<(), SqlError> {
+        let version = self.version();
         let past = self.database.begin(TxnOptions { as_of: Some(self.database.now()?), ..TxnOptions::default() })?;
         let known = self.current().statistics.clone();
         known.retain(|table| self.current().table(table).is_some());
+
+        let seen = past.get(keys::last_analysis_key(), LockStrength::None).await?.map(|analysis| (version, analysis));
+        if self.last_poll.lock().may_skip(seen.as_ref()) {
+            return Ok(());
+        }
+
         for (key, taken_ns) in store::read_span(&past, keys::analyzed_span()).await? {
             let Some(table) = key.last_chunk().copied().map(u32::from_be_bytes) else { continue };
             if self.current().table(table).is_none() {
@@ -53,14 +114,33 @@ impl CatalogManager {
                 known.install(table, store::decode(&encoded)?);
             }
         }
+        *self.last_poll.lock() = LastPoll { seen, skipped: 0 };
         Ok(())
     }
 
     async fn remove_statistics(&self, table: u32) -> Result<(), SqlError> {
         let removed = self.retrying(|transaction| async move {
             transaction.delete(keys::statistics_key(table)).await?;
+            transaction.delete(keys::changed_rows_key(table)).await?;
             Ok(transaction.delete(keys::analyzed_key(table)).await?)
         });
         removed.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_poll_scans_after_a_change_and_now_and_then() {
+        let seen = (7, Bytes::from("a"));
+        let mut poll = LastPoll { seen: Some(seen.clone()), skipped: 0 };
+        assert!(!poll.may_skip(Some(&(8, "a".into()))));
+        assert!(!poll.may_skip(Some(&(7, "b".into()))));
+        assert!(!LastPoll::default().may_skip(None));
+
+        let skipped = (0..1_000).take_while(|_| poll.may_skip(Some(&seen))).count();
+        assert!((1..POLLS_PER_SCAN as usize).contains(&skipped), "{skipped}");
     }
 }

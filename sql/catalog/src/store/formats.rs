@@ -29,6 +29,8 @@ fn catalog_keys() {
     golden.bytes("loader lock", keys::loader_key(ID, 2));
     golden.bytes("time of ANALYZE", keys::analyzed_key(ID));
     golden.bytes("statistics", keys::statistics_key(ID));
+    golden.bytes("changed rows", keys::changed_rows_key(ID));
+    golden.bytes("last analysis", keys::last_analysis_key());
 
     for (label, part) in golden::variants!(CatalogPart: Databases, Database(ID)) {
         golden.bytes(label, keys::guard_key(part));

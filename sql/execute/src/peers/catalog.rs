@@ -13,6 +13,7 @@ use txn::TxnId;
 use super::Peers;
 
 const LOCK_QUEUE: Feature = Feature::v6("a queue for table locks");
+const SHARED_STATISTICS: Feature = Feature::v6("counts of changed rows across nodes");
 /// An older node would fail its own change of the same database or role with 40001, instead of waiting.
 const ENTRY_LOCKS: Feature = Feature::v6("locks on single settings and default privileges");
 
@@ -27,6 +28,10 @@ impl CatalogPeers for Peers {
 
     fn has_entry_locks(&self) -> bool {
         self.network.require(ENTRY_LOCKS).is_ok()
+    }
+
+    fn has_shared_statistics(&self) -> bool {
+        self.network.require(SHARED_STATISTICS).is_ok()
     }
 
     fn has_lock_queue(&self) -> bool {

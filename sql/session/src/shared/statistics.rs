@@ -1,8 +1,11 @@
-//! Analyzing tables: when ANALYZE asks for it, and when this node has changed enough of one.
+//! Analyzing tables: when ANALYZE asks for it, and when the nodes have changed enough of one.
 //!
 //! ```text
 //!   a tenth of its rows changed ─▶ the transactions of that time have ended ─▶ all rows are read, a moment in the past ─▶ published
 //! ```
+//!
+//! A node reports its changes to the cluster whenever they reach half its share of that tenth. So less than another twentieth goes
+//! unreported, and the reports for one analysis grow with the number of nodes, not with time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,22 +67,35 @@ impl Shared {
         self.manager.poll_statistics().await?;
         let (now, oldest, catalog) = (self.database.now()?, self.manager.oldest_snapshot(), self.manager.current());
         let (former, mut due) = (std::mem::take(due_since), Vec::new());
+        let nodes = self.manager.reporting_nodes();
         for (id, modified) in catalog.statistics.modified() {
-            let table = catalog.table(id);
+            let table = catalog.table(id).filter(|table| !catalog.is_temporary(table.schema_id));
             let known = table.and_then(|table| catalog.statistics.of(table));
             let (rows, taken_ns) = known.map_or((0, 0), |known| (known.rows, known.taken_ns));
-            if table
-                .is_some_and(|table| modified < changes_until_due(table, rows) || now.minus(PAUSE).wall_ns < taken_ns)
-            {
+            let due_at = table.map_or(0, |table| changes_until_due(table, rows));
+            let report_at = if nodes > 1 { due_at.div_ceil(2 * nodes) } else { due_at };
+            if modified < report_at || now.minus(PAUSE).wall_ns < taken_ns {
                 continue;
             }
+
             let since = former.get(&id).copied().unwrap_or(now);
             if oldest.is_some_and(|oldest| oldest <= since) && now < since.plus(PAUSE) {
                 due_since.insert(id, since);
                 continue;
             }
             catalog.statistics.reset_modified(id);
-            due.extend(table.filter(|table| !catalog.is_temporary(table.schema_id) && is_automatic(table)));
+            let Some(table) = table.filter(|table| is_automatic(table)) else { continue };
+            if modified >= due_at {
+                due.push(table);
+                continue;
+            }
+            match self.manager.report_changes(id, modified, due_at).await {
+                Ok(is_due) => due.extend(is_due.then_some(table)),
+                Err(error) => {
+                    tracing::debug!(%error, table = table.name, "changed rows were not reported");
+                    catalog.statistics.count_modified(id, usize::try_from(modified).unwrap_or(usize::MAX));
+                }
+            }
         }
         if !due.is_empty() {
             tokio::time::sleep(LAG).await;
