@@ -346,29 +346,16 @@ fn covers(ranges: &[RangeInfo], span: &Span) -> bool {
     whole && ranges.windows(2).all(|pair| pair[0].descriptor.end == pair[1].descriptor.start)
 }
 
-/// Gives a range the bounds that the directory lists, so that a listing has no gap where the directory has yet to learn of a split.
-fn restore_bounds(range: &mut RangeInfo, listed: RangeDescriptor) {
-    if range.descriptor.end != listed.end {
-        // They describe other keys.
-        (range.bytes, range.keys) = (None, None);
-        range.descriptor.end = listed.end;
-    }
-}
-
 impl Shared {
     /// The ranges that overlap a span, as the directory and their leaseholders have them.
     pub(super) async fn measured_ranges(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {
         let mut tries = 0;
         loop {
             let descriptors = self.descriptors(&span).await?;
-            let measured = descriptors.clone().into_iter().map(|descriptor| self.measure_range(descriptor));
-            let mut ranges: Vec<RangeInfo> = futures::stream::iter(measured).buffered(MEASURED_AT_ONCE).collect().await;
+            let measured = descriptors.into_iter().map(|descriptor| self.measure_range(descriptor));
+            let ranges: Vec<RangeInfo> = futures::stream::iter(measured).buffered(MEASURED_AT_ONCE).collect().await;
             tries += 1;
-            if covers(&ranges, &span) {
-                return Ok(ranges);
-            }
-            if tries == DIRECTORY_TRIES {
-                ranges.iter_mut().zip(descriptors).for_each(|(range, listed)| restore_bounds(range, listed));
+            if tries == DIRECTORY_TRIES || covers(&ranges, &span) {
                 return Ok(ranges);
             }
             // A split that the directory does not know of yet: its leaseholder tells it soon.
@@ -551,37 +538,5 @@ impl Admin for Shared {
             free_bytes: self.store.disk().free_bytes(),
             checks: self.checker.counts(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_listing_has_no_gap_while_the_directory_lags_behind_a_split() {
-        let descriptor = |start: &'static str, end: &'static str| RangeDescriptor {
-            start: start.into(),
-            end: end.into(),
-            ..RangeDescriptor::default()
-        };
-        let measured = |descriptor| RangeInfo {
-            descriptor,
-            leaseholder: None,
-            leader: None,
-            catching_up: Vec::new(),
-            live_voters: None,
-            bytes: Some(7),
-            keys: Some(1),
-            requests: None,
-        };
-        let span = Span { start: "c".into(), end: "x".into() };
-        let mut ranges = [descriptor("a", "b"), descriptor("m", "z")].map(measured);
-        assert!(!covers(&ranges, &span));
-
-        let listed = [descriptor("a", "m"), descriptor("m", "z")];
-        ranges.iter_mut().zip(listed).for_each(|(range, listed)| restore_bounds(range, listed));
-        assert!(covers(&ranges, &span));
-        assert_eq!(ranges.map(|range| range.bytes), [None, Some(7)]);
     }
 }
