@@ -181,6 +181,15 @@ pub struct RangeView {
     pub requests: Option<f64>,
 }
 
+impl RangeView {
+    /// Whether a listing has all ranges of `[start, end)`. It lacks the right side of a split until the directory has learned of it.
+    pub fn cover(ranges: &[RangeView], start: &[u8], end: &[u8]) -> bool {
+        ranges.first().is_some_and(|first| first.start <= start)
+            && ranges.windows(2).all(|pair| pair[0].end == pair[1].start)
+            && ranges.last().is_some_and(|last| last.end.is_empty() || last.end >= end)
+    }
+}
+
 /// One decision about where a range's replicas or its lease should be, as `SHOW RANGE … WHY` prints it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DecisionView {
@@ -239,5 +248,24 @@ impl NodeView {
     /// Whether it is to stay in the cluster.
     pub(crate) fn is_active(&self) -> bool {
         self.membership == "active"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listing_with_a_gap_does_not_cover_its_span() {
+        let covers = |bounds: &[(&'static str, &'static str)]| {
+            let view = |&(start, end): &(&'static str, &'static str)| RangeView {
+                start: start.into(),
+                end: end.into(),
+                ..RangeView::default()
+            };
+            RangeView::cover(&Vec::from_iter(bounds.iter().map(view)), b"c", b"x")
+        };
+        assert!(covers(&[("a", "m"), ("m", "x")]) && covers(&[("c", "")]));
+        assert!(!covers(&[("a", "b"), ("m", "z")]) && !covers(&[("d", "z")]) && !covers(&[("a", "m")]) && !covers(&[]));
     }
 }

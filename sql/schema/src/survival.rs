@@ -99,9 +99,7 @@ pub(crate) async fn missing(
     let mut risks: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for ((table, (start, end)), ranges) in spans.iter().zip(listings) {
         let owner = table.map_or("the system ranges".to_owned(), |table| format!("table {}", table.name));
-        let is_complete = ranges.first().is_some_and(|first| first.start <= *start)
-            && ranges.windows(2).all(|pair| pair[0].end == pair[1].start)
-            && ranges.last().is_some_and(|last| last.end.is_empty() || last.end >= *end);
+        let is_complete = RangeView::cover(&ranges, start, end);
         let unlisted = (!is_complete).then(|| "the directory lacks ranges of".to_owned());
         for risk in ranges.iter().flat_map(|range| risks_of(range, &nodes, goal)).chain(unlisted) {
             risks.entry(risk).or_default().insert(owner.clone());

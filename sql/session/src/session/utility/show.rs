@@ -8,10 +8,11 @@ use sql_bind::{find_table, name_parts};
 use sql_catalog::{Catalog, KeyFormatter, RelationRef, Table};
 use sql_context::settings::{Definition, definitions, shown_name};
 use sql_context::{Column, Row};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_execute::RowStream;
 use sql_parser::StatementKind;
 use sql_pg_catalog::{Printer, create_statement};
+use sql_schema::cluster::RangeView;
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
@@ -128,9 +129,15 @@ impl Session {
         locality: Option<&str>,
         hot: bool,
     ) -> Result<Vec<Row>, SqlError> {
-        let mut ranges = Vec::new();
+        let (mut ranges, mut is_complete) = (Vec::new(), true);
         for (start, end) in self.shown_spans(table)? {
-            ranges.extend(self.shared.cluster.ranges(start, end).await?);
+            let listed = self.shared.cluster.ranges(start.clone(), end.clone()).await?;
+            is_complete &= RangeView::cover(&listed, &start, &end);
+            ranges.extend(listed);
+        }
+        if !is_complete {
+            let warning = SqlError::new(code::WARNING, "some ranges are not listed");
+            self.warning(warning.detail("The range directory has yet to learn of a split or a merge."));
         }
         ranges.dedup_by_key(|range| range.range_id);
 
