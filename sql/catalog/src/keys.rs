@@ -216,7 +216,7 @@ pub fn statistics_key(table_id: u32) -> Bytes {
     key(b'}', &table_id.to_be_bytes())
 }
 
-/// The changed rows that nodes have reported for a table since its last analysis: a big-endian `u64`. Since cluster version 6.
+/// The changed rows that nodes have reported for a table since they last made it due for analysis: a big-endian `u64`. Since cluster version 6.
 pub fn changed_rows_key(table_id: u32) -> Bytes {
     key(b'}', &[&table_id.to_be_bytes()[..], b"c"].concat())
 }

@@ -181,9 +181,9 @@ impl Statistics {
         self.modified.lock().clone()
     }
 
-    /// Counts for a table from zero again.
-    pub fn reset_modified(&self, table: u32) {
-        self.modified.lock().remove(&table);
+    /// Returns a table's count, and counts from zero again.
+    pub fn take_modified(&self, table: u32) -> u64 {
+        self.modified.lock().remove(&table).unwrap_or(0)
     }
 
     /// Keeps the statistics of a private table, until [`Statistics::release_private`].

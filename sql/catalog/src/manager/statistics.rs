@@ -45,7 +45,6 @@ impl CatalogManager {
             if is_shared {
                 let analysis = [&table.to_be_bytes()[..], &taken_ns.to_be_bytes()].concat();
                 transaction.put(keys::last_analysis_key(), Bytes::from(analysis)).await?;
-                transaction.delete(keys::changed_rows_key(table)).await?;
             }
             transaction.put(keys::statistics_key(table), encoded.clone()).await?;
             store::write_counter(&transaction, keys::analyzed_key(table), taken_ns).await

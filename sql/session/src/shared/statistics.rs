@@ -83,7 +83,7 @@ impl Shared {
                 due_since.insert(id, since);
                 continue;
             }
-            catalog.statistics.reset_modified(id);
+            let modified = catalog.statistics.take_modified(id);
             let Some(table) = table.filter(|table| is_automatic(table)) else { continue };
             if modified >= due_at {
                 due.push(table);

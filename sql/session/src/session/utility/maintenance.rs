@@ -60,7 +60,7 @@ impl Session {
             } else {
                 // What an open transaction has changed is still to be seen.
                 if self.open.statements == 0 {
-                    catalog.statistics.reset_modified(table.id);
+                    catalog.statistics.take_modified(table.id);
                 }
                 self.shared.analyze(&self.apart, table.clone(), self.shared.database.now()?, target).await?;
                 has_published = true;
