@@ -132,12 +132,23 @@ fn commit_wait_adds_only_what_the_clock_bound_exceeds_replication_by() {
 }
 
 #[test]
+fn ranges_that_span_regions_close_timestamps_without_being_asked() {
+    // The leases have just moved, which interrupts a round of closing. Later, any moment within a round must do.
+    for pause_ms in [1_000, 1_125, 1_250, 1_375] {
+        in_three_regions(Duration::from_millis(1), async |_, _, far| {
+            sleep(Duration::from_millis(pause_ms)).await;
+            let first = Measured::of(far, "SELECT sum(n) FROM t AS OF SYSTEM TIME follower_read_timestamp()").await;
+            assert_eq!(first.count("Follower Reads"), 4, "after {pause_ms} ms");
+        });
+    }
+}
+
+#[test]
 fn a_follower_read_sends_no_message() {
     in_three_regions(Duration::from_millis(1), async |cluster, near, far| {
         let sum = |time: &str| format!("SELECT sum(n) FROM t AS OF SYSTEM TIME {time}");
         let (exact, bounded) = (sum("follower_read_timestamp()"), sum("with_max_staleness('10s')"));
-        let first = Measured::of(far, &exact).await;
-        assert_eq!(first.count("Follower Reads"), 4, "ranges that span regions close timestamps without being asked");
+        far.run(&exact).await.expect("it reads");
         sleep(Duration::from_secs(1)).await;
         for statement in [&exact, &bounded] {
             let read = Measured::of(far, statement).await;
