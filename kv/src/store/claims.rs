@@ -67,7 +67,7 @@ struct State {
     /// Right sides of splits that have no replica here, and unfinished snapshots, by range ID. Not even the range itself may be
     /// installed over them.
     leftovers: BTreeMap<u64, KeySpan>,
-    /// The snapshots that write their rows into place, by range ID. Their spans are among the leftovers until they are switched to.
+    /// The install IDs of the snapshots that write their rows into place, by range ID. Their spans are among the leftovers until the switch.
     reservations: BTreeMap<u64, u64>,
     /// Right sides whose state a split is about to write.
     births: BTreeSet<u64>,
@@ -424,12 +424,12 @@ impl Claims {
         self.state.lock().ranges.remove(&range_id);
     }
 
-    /// What a split left over before the store started.
+    /// What was left over before the store started.
     pub fn resume_leftover(&self, descriptor: &RangeDescriptor) {
         self.state.lock().leftovers.insert(descriptor.range_id, KeySpan::of(descriptor));
     }
 
-    /// Nothing of what a split left over is left.
+    /// The leftover has been cleared.
     pub fn leftover_cleared(&self, range_id: u64) {
         self.state.lock().leftovers.remove(&range_id);
     }

@@ -3,7 +3,7 @@
 //! ```text
 //!   replica destroyed ─▶ tombstone that names its span ─┐                      ┌▶ log destroyed, tombstone without the span
 //!   right side without a replica ─▶ leftover ───────────┼▶ cleared, by pieces ─┼▶ leftover forgotten
-//!   snapshot given up ─▶ its staging ───────────────────┘                      └▶ nothing
+//!   snapshot given up ─▶ its staging, or a leftover ────┘                      └▶ nothing
 //! ```
 //!
 //! A cleanup that is interrupted is done again from the start: by the store's next life. Until it is through, its span stays

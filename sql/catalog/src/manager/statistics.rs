@@ -9,7 +9,8 @@ use super::CatalogManager;
 use crate::peer_message::SyncRequest;
 use crate::{TableStatistics, keys, store};
 
-/// A node that has yet to learn of cluster version 6 publishes without noting it, so at least one poll in so many scans.
+/// The most polls between two scans. A node that has yet to learn of cluster version 6 publishes statistics without changing
+/// [`keys::last_analysis_key`], and only a scan finds those.
 const POLLS_PER_SCAN: u32 = 60;
 
 /// The state that the last complete scan has seen.
