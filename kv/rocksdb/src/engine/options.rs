@@ -13,7 +13,16 @@ pub(super) const LEVELS: usize = 7;
 pub(super) const MEMTABLES_MAX: i32 = 5;
 
 const BLOCK_BYTES: usize = 16 << 10;
+
+/// The size of a file at the bottom of a terabyte's tree.
 pub(super) const TABLE_BYTES: u64 = 64 << 20;
+
+/// The size of a file in the two highest levels in use; it doubles with each further level. A compaction rewrites whole files, and
+/// one of [`TABLE_BYTES`] can hold ten million compressed rows.
+const UPPER_TABLE_BYTES: u64 = 8 << 20;
+
+/// A large write adds many small files to level 0, and each compaction of them rewrites all that lies between its indexes.
+const LEVEL0_COMPACTION_FILES: i32 = 8;
 
 /// Larger values are kept in blob files. In a block, they would be read by whoever looks for a key beside them.
 pub(super) const BLOB_BYTES_MIN: u64 = 256 << 10;
@@ -122,7 +131,9 @@ impl Tuning {
         options.set_max_write_buffer_number(MEMTABLES_MAX);
         options.set_num_levels(LEVELS as i32);
         options.set_max_bytes_for_level_base(8 * self.limits.memtable_bytes);
-        options.set_target_file_size_base(TABLE_BYTES);
+        options.set_level_zero_file_num_compaction_trigger(LEVEL0_COMPACTION_FILES);
+        options.set_target_file_size_base(UPPER_TABLE_BYTES);
+        options.set_target_file_size_multiplier(2);
         // A compaction needs room for its output, and may begin on a disk that is nearly full.
         options.set_max_compaction_bytes(4 * TABLE_BYTES);
         options.add_compact_on_deletion_collector_factory(TOMBSTONE_WINDOW, TOMBSTONES_MAX, 0.0);
