@@ -175,14 +175,16 @@ impl Upgrade {
         self.check_schema_changes(node).await
     }
 
-    /// Converts a node's store to the binary's default engine.
+    /// Converts a node's store to RocksDB. A binary without that engine rewrites it with fjall.
     async fn convert(&mut self, node: usize, binary: &Path, signal: Signal) -> Result<()> {
         let gateways = [(node + 1) % 3, (node + 2) % 3];
         self.stage(&format!("convert node {}", node + 1), &gateways, async |cluster| {
             cluster.node_mut(node).signal(signal).await?;
             let data = cluster.node(node).data();
-            let output = child_command(binary).args(["store", "convert", "--data"]).arg(data).output().await?;
+            let output = child_command(binary).args(["store", "convert", "--data"]).arg(&data).output().await?;
             ensure!(output.status.success(), "the conversion failed: {}", String::from_utf8_lossy(&output.stderr));
+            let engine = if data.join("engine/rocksdb").is_dir() { "RocksDB" } else { "fjall" };
+            println!("node {} now has a {engine} store", node + 1);
             cluster.restart(node).await
         })
         .await?;

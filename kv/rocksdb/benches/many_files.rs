@@ -74,14 +74,16 @@ fn write_for(engine: &dyn Engine, duration: Duration) -> Result<u32> {
 }
 
 fn main() -> Result<()> {
-    let files = std::env::args().find_map(|argument| argument.parse().ok()).unwrap_or(DEFAULT_FILES);
+    let files =
+        std::env::args().find_map(|argument| argument.parse().ok().filter(|files| *files > 0)).unwrap_or(DEFAULT_FILES);
     let (store, options) = (tempfile::tempdir()?, EngineOptions::default());
     drop(kv_rocksdb::open(store.path(), &options, None)?);
     add_files(store.path(), files)?;
 
     let begun = Instant::now();
     let engine = kv_rocksdb::open(store.path(), &options, None)?;
-    println!("opened {} files in {:.1?}", engine.stats().files, begun.elapsed());
+    let (files_before, bytes_before) = (engine.stats().files, engine.stats().disk_bytes);
+    println!("opened {files_before} files in {:.1?}", begun.elapsed());
 
     let is_done = AtomicBool::new(false);
     let (written, times) = std::thread::scope(|scope| {
@@ -92,6 +94,10 @@ fn main() -> Result<()> {
     });
 
     let (written, mut times, stats) = (written?, times?, engine.stats());
+    // The writes replace the same 100 MiB of noise.
+    let grown_mebibytes = (stats.disk_bytes - bytes_before) >> 20;
+    assert!(grown_mebibytes > 50, "nothing was flushed");
+    assert!(grown_mebibytes < u64::from(written) * 3 / 4, "nothing was compacted");
     times.sort();
     let quantile = |share: f64| times[((times.len() - 1) as f64 * share) as usize];
     println!("wrote {written} MiB; then {} files of {} MiB", stats.files, stats.disk_bytes >> 20);

@@ -24,7 +24,7 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 use crate::support::Node;
 
 /// The parts of a new fixture. Existing fixtures depend on these scripts, so add a part instead of editing one.
-const PARTS: [&str; 6] = ["types", "objects", "basic", "rich", "text-rules", "large"];
+const PARTS: [&str; 6] = ["types", "objects", "basic", "large", "rich", "text-rules"];
 /// Starts the line of a script that switches to another database, as in psql.
 const CONNECT: &str = "\\c ";
 /// Formats that no release wrote.
