@@ -5,7 +5,7 @@
 //! | `model` | Reads, snapshots, runs and dropped spans agree with an ordered map, also across restarts |
 //! | `kills` | A killed process loses nothing that it wrote, and its store takes writes again |
 //! | `lost_writes` | A power loss keeps a prefix of the batches; damage to synced ones is refused |
-//! | `sizes` | The longest keys, and values of many megabytes |
+//! | `sizes` | The longest keys, values of many megabytes, and the estimated sizes of spans |
 #![allow(clippy::disallowed_methods, reason = "these tests work on an engine's real files and processes")]
 
 mod kills;
@@ -21,7 +21,7 @@ use kv_engine::{Engine, EngineError, EngineOptions};
 pub use kills::survives_kills;
 pub use lost_writes::{copy_tree, power_loss_keeps_a_prefix, refuses_lost_synced_writes};
 pub use model::{Model, apply, check, collect, matches_a_map, matches_a_map_across_restarts};
-pub use sizes::{skips_large_neighbors, takes_bounds_longer_than_keys};
+pub use sizes::{estimates_spans, skips_large_neighbors, takes_bounds_longer_than_keys};
 
 /// Opens the store in a directory, and creates it if there is none.
 pub type Open = fn(&Path, &EngineOptions) -> Result<Box<dyn Engine>, EngineError>;
@@ -53,6 +53,11 @@ macro_rules! suite {
             #[test]
             fn refuses_lost_synced_writes() {
                 $crate::refuses_lost_synced_writes(OPEN);
+            }
+
+            #[test]
+            fn estimates_spans() {
+                $crate::estimates_spans(OPEN);
             }
 
             #[test]

@@ -1,7 +1,8 @@
-//! Keys of the greatest length, and values of many megabytes.
+//! Keys of the greatest length, values of many megabytes, and the estimated sizes of spans.
 
 use clock::Random;
-use kv_engine::{Engine, WriteBatch};
+use kv_engine::{Engine, EngineOptions, WriteBatch};
+use kv_types::keys;
 use kv_types::limits::ENGINE_KEY_BYTES_MAX;
 
 use crate::{Model, Open, apply, check, noise, small_options};
@@ -54,6 +55,37 @@ pub fn skips_large_neighbors(open: Open) {
         }
     });
     assert!(read < LARGE_BYTES, "{read} bytes were read to find nothing");
+}
+
+/// Estimates follow the data, in files and in memory, and read little of it.
+pub fn estimates_spans(open: Open) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = open(directory.path(), &EngineOptions::default()).expect("it opens");
+    let random = Random::from_seed(6);
+    let key = |table: u8, row: u32| [&[keys::TABLE, table][..], &row.to_be_bytes()].concat();
+    let rows = |table: u8, count: u32| {
+        let mut batch = WriteBatch::new();
+        (0..count).for_each(|row| batch.put(key(table, row), noise(&random, 1_000)));
+        batch
+    };
+    engine.ingest(&rows(1, 20_000).sorted()).expect("ingests");
+    engine.write(rows(2, 4_000)).expect("writes");
+
+    let reader = engine.snapshot();
+    let estimate = || {
+        let sizes = reader.span_sizes(&key(0, 0), &key(9, 0)).expect("estimates");
+        let kilobytes = |table: u8, from: u32, to: u32| sizes(&key(table, from), &key(table, to)) / 1_000;
+        for (from, to) in [(0, 20_000), (3_000, 3_500), (19_000, 20_000)] {
+            let (expected, found) = (u64::from(to - from), kilobytes(1, from, to));
+            assert!(found.abs_diff(expected) < expected / 5, "{found} kB in {expected} rows");
+        }
+        // RocksDB estimates a memtable from the upper levels of its skip list.
+        assert!((1_000..16_000).contains(&kilobytes(2, 0, 4_000)));
+        assert_eq!(kilobytes(3, 0, 4_000), 0);
+    };
+    if cfg!(target_os = "linux") {
+        assert!(bytes_read_by(estimate) < 1 << 20);
+    }
 }
 
 fn put(engine: &dyn Engine, key: &'static str, value: Vec<u8>) {

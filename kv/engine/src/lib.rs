@@ -21,6 +21,7 @@ mod error;
 mod kind;
 mod reader;
 mod run;
+mod sizes;
 
 pub use batch::{WriteBatch, WriteOp};
 pub use engine::{Engine, EngineOptions, EngineStats};
@@ -28,3 +29,4 @@ pub use error::EngineError;
 pub use kind::{EngineKind, ROCKSDB_DIRECTORY, ROCKSDB_VERSION, VERSION_FILE};
 pub use reader::{Cursor, Head, Reader, longer_keys};
 pub use run::{Run, RunSize, RunVisitor, SortedBatch};
+pub use sizes::{Landmarks, SpanSizes};

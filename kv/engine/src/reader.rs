@@ -4,7 +4,7 @@ use std::any::Any;
 
 use bytes::Bytes;
 
-use crate::EngineError;
+use crate::{EngineError, Landmarks, SpanSizes};
 
 /// A consistent view of an [`Engine`].
 pub trait Reader: Send + Sync {
@@ -23,6 +23,18 @@ pub trait Reader: Send + Sync {
     /// [`EngineError`] when the store cannot be read.
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
         Head::read(self, prefix)
+    }
+
+    /// Estimates for the parts of `[start, end)`. An engine on disk takes them from its indexes; this default reads the whole span.
+    ///
+    /// # Errors
+    /// [`EngineError`] when the store cannot be read.
+    fn span_sizes(&self, start: &[u8], end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        let (mut cursor, mut landmarks) = (self.cursor(start, end, false), Landmarks::default());
+        while cursor.advance()? {
+            landmarks.push(cursor.key(), (cursor.key().len() + cursor.value().len()) as u64);
+        }
+        Ok(landmarks.into_sizes())
     }
 
     /// State that a layer above the engine keeps with this view, such as its position in the live-key index.

@@ -39,6 +39,7 @@
 mod blob_names;
 mod error;
 mod journal;
+mod landmarks;
 mod layout;
 mod manifests;
 mod reader;

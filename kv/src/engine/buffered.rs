@@ -16,7 +16,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kv_engine::longer_keys;
+use kv_engine::{SpanSizes, longer_keys};
 use parking_lot::{Mutex, RwLock};
 
 use super::merged::merged;
@@ -224,6 +224,10 @@ impl Reader for BufferedReader {
             None => self.buffer.below.head(prefix),
             Some(_) => Head::read(self, prefix),
         }
+    }
+
+    fn span_sizes(&self, start: &[u8], end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        self.buffer.below.span_sizes(start, end)
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {

@@ -27,6 +27,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
+use kv_engine::SpanSizes;
 use parking_lot::Mutex;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 
@@ -335,6 +336,10 @@ impl Reader for CachedReader {
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
         self.reader.cursor(start, end, reverse)
+    }
+
+    fn span_sizes(&self, start: &[u8], end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        self.reader.span_sizes(start, end)
     }
 
     fn attachment(&self) -> Option<&dyn Any> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kv_engine::SpanSizes;
 
 use super::calls::Operation;
 use super::monitor::StallMonitor;
@@ -87,6 +88,10 @@ impl Reader for MonitoredReader {
 
     fn head(&self, prefix: &[u8]) -> Result<Head, EngineError> {
         self.monitor.calls.track(Operation::EngineRead, || self.inner.head(prefix))
+    }
+
+    fn span_sizes(&self, start: &[u8], end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        self.monitor.calls.track(Operation::EngineRead, || self.inner.span_sizes(start, end))
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {

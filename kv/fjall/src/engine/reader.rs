@@ -6,12 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use fjall::{AbstractTree, Keyspace, Readable, Snapshot, UserKey, UserValue};
-use kv_engine::{Cursor, EngineError, Reader};
+use kv_engine::{Cursor, EngineError, Landmarks, Reader, SpanSizes};
 use kv_types::keys;
 use kv_types::limits::ENGINE_KEY_BYTES_MAX;
 use lsm_tree::{BoxedIterator, Tree, ValueType};
 
 use super::error::Fault;
+use super::landmarks;
 
 /// Values of at least this many bytes are shared with fjall's block or memtable instead of copied.
 const SHARE_FROM_BYTES: usize = 4096;
@@ -118,6 +119,15 @@ impl Reader for FjallReader {
             .get(self.trees.of(key), key)
             .map_err(|error| self.trees.error(error))?
             .map(|value| to_bytes(&value)))
+    }
+
+    fn span_sizes(&self, start: &[u8], end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        let start = truncated(start).unwrap_or(start).max(AFTER_SENTINEL);
+        let mut found = Landmarks::default();
+        for tree in self.trees.each() {
+            landmarks::collect(tree, start, end, &mut found).map_err(|fault| self.trees.error(fault))?;
+        }
+        Ok(found.into_sizes())
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {

@@ -9,8 +9,10 @@ use std::sync::OnceLock;
 use kv_encryption::{HEADER_BYTES, StoreKey};
 use kv_engine::{EngineError, EngineOptions, ROCKSDB_DIRECTORY, ROCKSDB_VERSION, VERSION_FILE};
 use kv_types::keys;
+use librocksdb_sys as ffi;
 use rocksdb::{
-    CStrLike, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, Options, Range, WriteBatch, WriteOptions, properties,
+    AsColumnFamilyRef, AsRawPtr, CStrLike, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, Options, Range,
+    WriteBatch, WriteOptions, properties,
 };
 
 use super::journal::{self, Cuts};
@@ -158,6 +160,31 @@ impl Database {
     /// About how many bytes of table files hold keys in `[start, end)`.
     pub fn span_bytes(&self, family: Family, start: &[u8], end: &[u8]) -> u64 {
         self.rocksdb.get_approximate_sizes_cf(self.family(family), &[Range::new(start, end)])[0]
+    }
+
+    /// As [`Database::span_bytes`], with the memtables' share.
+    pub fn held_bytes(&self, family: Family, start: &[u8], end: &[u8]) -> u64 {
+        let flags = ffi::rocksdb_size_approximation_flags_include_memtable
+            | ffi::rocksdb_size_approximation_flags_include_files;
+        let (mut bytes, mut error) = (0, std::ptr::null_mut());
+
+        // SAFETY: the database, the family and both keys outlive the call, which writes one size and may allocate a message.
+        unsafe {
+            ffi::rocksdb_approximate_sizes_cf_with_flags(
+                self.rocksdb.as_raw_ptr(),
+                self.family(family).inner(),
+                1,
+                &start.as_ptr().cast(),
+                &start.len(),
+                &end.as_ptr().cast(),
+                &end.len(),
+                flags as u8,
+                &raw mut bytes,
+                &raw mut error,
+            );
+            ffi::rocksdb_free(error.cast());
+        }
+        bytes
     }
 
     /// The error for a failure in this store. Damage is remembered.

@@ -9,7 +9,7 @@ mod reused;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kv_engine::{Cursor, EngineError, Head, Reader};
+use kv_engine::{Cursor, EngineError, Head, Reader, SpanSizes};
 use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIterator, ReadOptions, Snapshot};
 
@@ -101,6 +101,12 @@ impl Reader for RocksReader {
         iterator.status().map_err(|error| self.database.error(&error))?;
         self.idle_iterators.lock().push(iterator);
         Ok(head)
+    }
+
+    fn span_sizes(&self, _start: &[u8], _end: &[u8]) -> Result<SpanSizes<'_>, EngineError> {
+        Ok(Box::new(|start, end| {
+            Family::split(start, end).map(|(family, start, end)| self.database.held_bytes(family, start, end)).sum()
+        }))
     }
 
     fn cursor(&self, start: &[u8], end: &[u8], reverse: bool) -> Box<dyn Cursor + '_> {
