@@ -223,6 +223,11 @@ impl Store {
         self.held.read().values().map(|held| u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0)).sum()
     }
 
+    /// The limits that the replicas' consistency checks share.
+    pub(crate) fn check_limits(&self) -> &CheckLimits {
+        &self.limits
+    }
+
     /// How many of them do not hibernate.
     pub fn count_awake(&self) -> usize {
         self.awake.read().len()

@@ -153,6 +153,7 @@ pub(super) async fn run(shared: std::sync::Arc<Shared>) {
         if interval.is_zero() {
             continue;
         }
+        shared.store.check_limits().set_store_bytes(shared.store.bytes());
         let led = shared
             .store
             .all()
@@ -229,7 +230,7 @@ impl Shared {
     }
 
     fn time_to_check(&self, bytes: u64) -> Duration {
-        let rate = self.registry.cluster().get().check_bytes_a_second.max(1);
+        let rate = self.store.check_limits().bytes_a_second();
         UNKNOWN_PATIENCE + SLOWNESS_MAX * Duration::from_secs_f64(bytes as f64 / rate as f64)
     }
 

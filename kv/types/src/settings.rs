@@ -99,7 +99,7 @@ pub struct Settings {
     pub snapshot_batch_bytes: usize,
     /// How often the replicas of each range are compared, where the cluster does not say; 0 for never.
     pub check_interval_ms: u64,
-    /// How many bytes a second a node reads for that at most, where the cluster does not say.
+    /// How many bytes a second a node reads for that at most, where the cluster does not say; 0 to derive it.
     pub check_bytes_a_second: u64,
     /// The newest cluster version that the node supports. Simulated nodes lower it to act as the previous release.
     pub newest_version: ClusterVersion,
@@ -147,7 +147,7 @@ impl Default for Settings {
             disk_interval_ms: 1_000,
             snapshot_batch_bytes: 4 << 20,
             check_interval_ms: 86_400_000,
-            check_bytes_a_second: 8 << 20,
+            check_bytes_a_second: 0,
             newest_version: ClusterVersion::NEWEST,
             finalize_after_ms: 15_000,
         }

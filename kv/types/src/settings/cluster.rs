@@ -31,7 +31,7 @@ pub struct ClusterValues {
     pub replication_factor: usize,
     /// How often each range's replicas are compared, in milliseconds; 0 for never.
     pub check_interval_ms: u64,
-    /// How many bytes a second a node reads for that, at most.
+    /// How many bytes a second a node reads for that, at most; 0 to derive it from the size of its store.
     pub check_bytes_a_second: u64,
     /// A range that serves more requests a second is split; 0 for never.
     pub load_split_requests: u64,
@@ -112,10 +112,10 @@ const DEFINITIONS: &[Definition] = &[
     },
     Definition {
         name: CHECK_MAX_RATE,
-        description: "maximum bytes per second that a node reads for consistency checks",
-        expected: "expected a number of bytes above 0, such as 8MiB or 1048576",
+        description: "maximum bytes per second that a node reads for consistency checks, 0 to derive it from its data",
+        expected: "expected a number of bytes, such as 8MiB or 1048576; 0 to derive it",
         show: |values| words_of_bytes(values.check_bytes_a_second),
-        set: |values, text| parse_bytes(text).filter(|rate| *rate > 0).map(|rate| values.check_bytes_a_second = rate),
+        set: |values, text| parse_bytes(text).map(|rate| values.check_bytes_a_second = rate),
     },
     Definition {
         name: "kv.range_split.load_qps_threshold",
@@ -435,7 +435,7 @@ mod tests {
             (CHECK_INTERVAL, "5"),
             (CHECK_INTERVAL, "-1s"),
             (CHECK_INTERVAL, "99999999999999999999s"),
-            (CHECK_MAX_RATE, "0"),
+            (CHECK_MAX_RATE, "-1"),
             (CHECK_MAX_RATE, "1 furlong"),
             ("cluster.colour", "blue"),
         ] {
