@@ -69,6 +69,8 @@ pub(crate) struct Input<'a> {
     pub applied_index: u64,
     /// For an export: if set, the reader has no intent in the range, and no version above this timestamp.
     pub unchanged_since: Option<Timestamp>,
+    /// For a sample: the size of the range, by its statistics.
+    pub range_bytes: u64,
     pub settings: &'a Settings,
     /// Whether all replicas can apply [mixed](PutRun::MIXED) runs.
     pub may_mix_runs: bool,
@@ -316,6 +318,7 @@ impl<'a> Evaluation<'a> {
         match kind {
             RequestKind::Get(get) => self.get(get),
             RequestKind::Scan(scan @ Scan { export: Some(export), .. }) => self.export(scan, **export),
+            RequestKind::Scan(scan @ Scan { sampling: Some(sampling), .. }) => self.sample(scan, **sampling),
             RequestKind::Scan(scan) => self.scan(scan),
             RequestKind::Refresh(refresh) => self.refresh(refresh).map(|()| done()),
             RequestKind::Ingest(run) => self.ingest(run).map(|()| done()),

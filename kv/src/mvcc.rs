@@ -37,6 +37,7 @@ mod key_walk;
 mod lock;
 mod refresh;
 mod resolve;
+mod sample;
 mod scan;
 mod split;
 mod stats;
@@ -66,6 +67,7 @@ pub use resolve::{
     Resolution, ResolveOutcome, Search, find_intent, find_intents, first_intents, resolve_key, resolve_key_into,
     resolve_span,
 };
+pub(crate) use sample::sample;
 pub use scan::{ScanLimits, ScanOutcome, scan};
 pub use split::find_split_key;
 pub use stats::compute_stats;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
 use kv_types::api::{
     BatchHeader, BatchResponse, ClearSpan, Export, Exported, Increment, KvError, Request, RequestKind, ResponseKind,
-    Scan, Sender, Span, TxnId, TxnMeta,
+    Sampled, Sampling, Scan, Sender, Span, TxnId, TxnMeta,
 };
 use shortcuts::Shortcut;
 
@@ -173,6 +173,27 @@ impl Database {
         match response.responses.into_iter().next().and_then(|response| response.kind) {
             Some(ResponseKind::Exported(page)) => Ok(page),
             _ => Err(Error::Internal("an export was answered with another kind of response".into())),
+        }
+    }
+
+    /// Measures or samples a span, as far as its first range reaches.
+    ///
+    /// REQUIRES: the cluster version is at least 6, and a read at `read_timestamp` is possible.
+    ///
+    /// # Errors
+    /// Those of the range.
+    pub async fn sample(
+        &self,
+        Span { start, end }: Span,
+        sampling: Sampling,
+        read_timestamp: Timestamp,
+    ) -> Result<Sampled, Error> {
+        let header = BatchHeader { read_timestamp, historical: true, non_blocking: true, ..self.gateway.header(None) };
+        let scan = Scan { start, end, sampling: Some(Box::new(sampling)), ..Scan::default() };
+        let response = self.gateway.send(header, vec![RequestKind::Scan(scan).into()]).await?;
+        match response.responses.into_iter().next().and_then(|response| response.kind) {
+            Some(ResponseKind::Sampled(sampled)) => Ok(sampled),
+            _ => Err(Error::Internal("a sample was answered with another kind of response".into())),
         }
     }
 

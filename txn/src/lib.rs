@@ -58,5 +58,5 @@ pub use transaction::{
 pub use clock::Timestamp;
 pub use kv_types::api::{
     Cost, Export, ExportPosition, Exported, ExportedVersion, Isolation, KeyValue, KvError, LockStrength, RegionTrace,
-    RegionTrips, RetryReason, Sender, Span, TxnId, Validator,
+    RegionTrips, RetryReason, Sampled, Sampling, Sender, Span, TxnId, Validator,
 };

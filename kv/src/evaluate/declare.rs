@@ -86,6 +86,11 @@ pub(crate) fn check_shape(batch: &BatchRequest) -> Result<(), KvError> {
             {
                 return refuse("an export must be a single historical forward scan with a byte limit");
             }
+            RequestKind::Scan(Scan { sampling: Some(sampling), .. })
+                if last > 0 || !batch.header.historical || sampling.stride_bytes < sampling.part_bytes =>
+            {
+                return refuse("a sample must be a single historical scan whose parts fit into its stride");
+            }
             RequestKind::Get(Get { lock, .. })
             | RequestKind::Scan(Scan { lock, .. })
             | RequestKind::AcquireLock(AcquireLock { strength: lock, .. }) => match LockStrength::try_from(*lock) {

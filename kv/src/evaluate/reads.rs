@@ -140,6 +140,15 @@ impl Evaluation<'_> {
         Ok(ResponseKind::Exported(page))
     }
 
+    /// It reads no row, so nothing counts as served.
+    pub(super) fn sample(&self, scan: &Scan, sampling: Sampling) -> Result<ResponseKind, Refusal> {
+        let Input { reader, descriptor, range_bytes, .. } = *self.input;
+        let end = if descriptor.end.is_empty() { Bytes::from_static(keys::MAX) } else { descriptor.end.clone() };
+        let range = Span { start: descriptor.start.clone(), end };
+        let span = Span { start: scan.start.clone(), end: scan.end.clone() };
+        Ok(ResponseKind::Sampled(mvcc::sample(reader, (&range, range_bytes), span, sampling)?))
+    }
+
     /// Answers a scan whose rows the client has. It counts as read all the same.
     fn unchanged(&mut self, Scan { start, end, .. }: &Scan, cached: &Validator) -> Result<ResponseKind, Refusal> {
         if cfg!(debug_assertions) {

@@ -404,7 +404,10 @@ impl Replica {
     }
 
     fn evaluate(&self, batch: &BatchRequest, times: Times, known: &[Resolution]) -> Result<Evaluated, Refusal> {
-        let applied_index = self.applied.lock().applied_index();
+        let (applied_index, range_bytes) = {
+            let applied = self.applied.lock();
+            (applied.applied_index(), applied.stats.total_bytes().max(0) as u64)
+        };
         let (view, reader) = self.read_view().map_err(Refusal::Error)?;
         if !evaluate::is_within(batch, &view.descriptor) {
             return Err(Refusal::Error(self.mismatch()));
@@ -424,6 +427,7 @@ impl Replica {
             history: &self.history,
             applied_index,
             unchanged_since: self.unchanged_since(batch, &*reader)?,
+            range_bytes,
             settings: &self.settings,
             may_mix_runs: self.events.cluster_version() >= PutRun::MIXED.since,
             now,

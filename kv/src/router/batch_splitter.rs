@@ -44,9 +44,8 @@ pub(super) async fn send(
     state: &RequestState,
 ) -> Result<BatchResponse, KvError> {
     if let [request] = &batch.requests[..]
-        && let Some(scan) = spans::scan_of(request).filter(|scan| scan.export.is_some())
+        && let Some(scan) = spans::scan_of(request).filter(|scan| scan.ends_with_range())
     {
-        // A page of an export ends with its first range, and says where that is.
         let range = router.range_of(&scan.start, state).await?.descriptor;
         let first = BatchRequest { header: batch.header.clone(), requests: vec![spans::within(request, &range)] };
         return route_again(router, first, state).await;

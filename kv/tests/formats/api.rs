@@ -26,7 +26,7 @@ fn requests() {
         Scan {
             start: blob(), end: blob(), reverse: true, lock: LockStrength::KeyShare.into(), wants_validator: true,
             cached: Some(Box::<Validator>::default()), export: Some(Box::<Export>::default()), max_rows: U64,
-            max_bytes: U64,
+            max_bytes: U64, sampling: Some(Box::<Sampling>::default()),
         }
         Put {
             key: blob(), value: blob(), sequence: U32, expects_lock: true, read_at: Some(TIMESTAMP),
@@ -154,6 +154,7 @@ fn responses() {
         Done(Done {}), Value(Value::default()), Rows(Rows::default()), Ended(Ended::default()),
         Record(TxnRecord::default()), IntentFound(IntentFound::default()), Counter(Counter::default()),
         Split(SplitDone::default()), NotBegun(NotBegun {}), Merged(true), Exported(Exported::default()),
+        Sampled(Sampled::default()),
     };
     golden.oneof(|kind| Response { kind }, variants);
 }
@@ -203,5 +204,14 @@ fn exports() {
         let mut encoded = Vec::new();
         version.encode(&mut encoded);
         assert_eq!(ExportedVersion::take(&mut &golden.bytes(label, encoded)[..]), Some(version));
+    }
+}
+
+#[test]
+fn samples() {
+    let mut golden = golden::open!("samples");
+    golden::fields! { golden:
+        Sampling { part_bytes: U64, stride_bytes: U64, phase: U64 }
+        Sampled { parts: vec![Span::default()], bytes: U64, end: blob() }
     }
 }

@@ -1,11 +1,12 @@
 //! What ANALYZE has found out about tables, for the planner and for `pg_stats`.
 //!
 //! ```text
-//!   all rows ─▶ sample ─▶ for each column: NULLs, width, distinct values, common values, histogram ─▶ keyspace ─▶ each node's cache
+//!   rows ─▶ sample ─▶ for each column: NULLs, width, distinct values, common values, histogram ─▶ keyspace ─▶ each node's cache
 //! ```
 //!
 //! Statistics are no part of the catalog's versions: no answer depends on them, so nobody waits for a node to have the newest.
 
+mod distinct;
 mod extended;
 #[cfg(test)]
 mod formats;
@@ -132,15 +133,6 @@ impl TableStatistics {
 /// Whether ANALYZE compares the values of a type, or only counts their NULLs and bytes.
 pub fn has_distribution(ty: PgType) -> bool {
     "BDEINST".contains(ty.category()) || matches!(ty, PgType::Uuid | PgType::Bytea)
-}
-
-/// How many values there are, if this fraction of the rows has these groups of equal ones; at least one group.
-///
-/// Source: the estimator Duj1 of Haas and Stokes (1998), which PostgreSQL uses too.
-fn estimate_distinct<T>(groups: &[&[T]], fraction: f64) -> f64 {
-    let count = groups.iter().map(|group| group.len()).sum::<usize>() as f64;
-    let singles = groups.iter().filter(|group| group.len() == 1).count() as f64;
-    (count * groups.len() as f64 / (count - singles + singles * fraction)).round()
 }
 
 /// The statistics that a node knows, and how much it has changed each table since.

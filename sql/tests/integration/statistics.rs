@@ -79,3 +79,30 @@ fn changes_through_several_nodes_add_up() {
         tokio::time::timeout(Duration::from_secs(60), analyzed).await.expect("both nodes get statistics");
     });
 }
+
+#[test]
+fn a_large_table_is_analyzed_from_a_sample_of_its_parts() {
+    in_runtime(async {
+        let nodes = support::nodes(1, 33, SqlSettings::default()).await;
+        let mut a = session(&nodes[0]).await;
+        let fill = "CREATE TABLE t (tenant int, id int, note int, body text, PRIMARY KEY (tenant, id))
+                WITH (autovacuum_enabled = false);
+            INSERT INTO t SELECT CASE WHEN g % 5 > 0 THEN 500 ELSE g END, g, nullif(g % 2, 0), repeat('x', 2000)
+                FROM generate_series(1, 15000) g";
+        run(&mut a, fill).await.expect("filled");
+        run(&mut a, "ALTER TABLE t SPLIT AT VALUES (500, 7000)").await.expect("split");
+        run(&mut a, "SET default_statistics_target = 1; ANALYZE t").await.expect("analyzed");
+
+        let found = "SELECT reltuples, (SELECT most_common_freqs[1] FROM pg_stats WHERE attname = 'tenant'),
+            (SELECT null_frac FROM pg_stats WHERE attname = 'note') FROM pg_class WHERE relname = 't'";
+        let found = run(&mut a, found).await.expect("read");
+        let [Datum::Float4(rows), Datum::Float4(tenant), Datum::Float4(nulls)] = found[0][..] else {
+            panic!("{found:?}")
+        };
+        assert!(
+            (14_000.0..16_000.0).contains(&rows) && (0.75..0.85).contains(&tenant) && (0.45..0.55).contains(&nulls),
+            "{found:?}"
+        );
+        assert_eq!(rows != 15_000.0, shortcuts::Shortcut::TableSampling.is_enabled(), "only an estimate is inexact");
+    });
+}

@@ -132,6 +132,8 @@ shortcuts! {
     JsonPathCache = "json-path-cache",
 
     // Planning
+    /// ANALYZE reads only parts of a large table. When forced, it divides a small table into parts too, and reads them all.
+    TableSampling = "table-sampling",
     /// A statement on one table skips DataFusion's optimizer.
     OptimizerBypass = "optimizer-bypass",
     /// An outer join whose padded rows are rejected becomes an inner join.

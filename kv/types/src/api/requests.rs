@@ -9,7 +9,7 @@ use clock::Timestamp;
 
 use super::{
     AcquireLock, BatchHeader, CarriedLocks, Export, Ingest, LockStrength, MvccStats, NewestWrite, Prepared, Refresh,
-    SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
+    Sampling, SequenceSpan, Span, TxnId, TxnMeta, TxnStatus, UpdatePrepared, Validator,
 };
 use crate::descriptor::RangeDescriptor;
 
@@ -141,7 +141,7 @@ impl BatchRequest {
         let keys = self.requests.iter().map(|request| match &request.kind {
             Some(RequestKind::EndTxn(end)) => 1 + end.intents.len() + end.locks.len(),
             Some(RequestKind::Ingest(_) | RequestKind::PutRun(_)) => usize::MAX,
-            Some(RequestKind::Scan(Scan { export: Some(_), .. })) => usize::MAX,
+            Some(RequestKind::Scan(scan)) if scan.ends_with_range() => usize::MAX,
             _ => request.span_resolution().map_or(1, |_| usize::MAX),
         });
         keys.fold(0, usize::saturating_add) > limit
@@ -241,6 +241,16 @@ pub struct Scan {
     /// The same for the bytes of its keys and values.
     #[prost(uint64, tag = "9")]
     pub max_bytes: u64,
+    /// Return a sample of the span's parts instead of rows.
+    #[prost(message, optional, boxed, tag = "10")]
+    pub sampling: Option<Box<Sampling>>,
+}
+
+impl Scan {
+    /// Whether only the first range of its span answers, and says where that ends.
+    pub fn ends_with_range(&self) -> bool {
+        self.export.is_some() || self.sampling.is_some()
+    }
 }
 
 /// See [`RequestKind::Put`].

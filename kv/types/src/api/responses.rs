@@ -59,7 +59,7 @@ impl BatchResponse {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Response {
     /// Which one.
-    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "ResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: Option<ResponseKind>,
 }
 
@@ -99,6 +99,9 @@ pub enum ResponseKind {
     /// To a scan with [`super::Export`].
     #[prost(message, tag = "11")]
     Exported(super::export::Exported),
+    /// To a scan with [`super::Sampling`].
+    #[prost(message, tag = "12")]
+    Sampled(super::sampling::Sampled),
 }
 
 impl From<ResponseKind> for Response {

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
 use sql_types::{Datum, compare};
 
-use super::{VALUE_BYTES_MAX, estimate_distinct, packed};
+use super::distinct::Design;
+use super::{VALUE_BYTES_MAX, packed};
 use crate::{StatisticsDescriptor, StatisticsKind};
 
 /// Some columns of a statistics object, by their places in it.
@@ -69,11 +70,11 @@ pub struct Combination {
 }
 
 impl ExtendedStatistics {
-    /// From the columns of a sample, which is not empty, of so many rows; with `target` common combinations at most.
+    /// From the columns of a sample, which is not empty; with `target` common combinations at most.
     pub(super) fn of(
         columns: &[Vec<Datum>],
         kinds: &[StatisticsKind],
-        rows: u64,
+        design: &Design,
         target: usize,
     ) -> Result<Self, SqlError> {
         let (ranks, sampled) = (Vec::from_iter(columns.iter().map(|values| ranks(values))), columns[0].len() as f64);
@@ -88,7 +89,7 @@ impl ExtendedStatistics {
             order.sort_by(|one, other| key(*one).cmp(key(*other)));
             let groups = Vec::from_iter(order.chunk_by(|one, next| key(*one).eq(key(*next))));
             if kinds.contains(&StatisticsKind::Ndistinct) && used.len() > 1 {
-                found.distinct.push((set, estimate_distinct(&groups, sampled / rows as f64)));
+                found.distinct.push((set, design.estimate_distinct(&groups)));
             }
             for (to, ranks) in ranks.iter().enumerate().filter(|_| kinds.contains(&StatisticsKind::Dependencies)) {
                 let alike = groups.iter().filter(|group| group.iter().all(|row| ranks[*row] == ranks[group[0]]));

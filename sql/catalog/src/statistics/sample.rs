@@ -10,9 +10,8 @@ use sql_storage::pack;
 use sql_types::{Datum, PgType, compare};
 use txn::KeyValue;
 
-use super::{
-    ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, estimate_distinct, has_distribution, terms,
-};
+use super::distinct::Design;
+use super::{ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, has_distribution, terms};
 use crate::Table;
 
 const SAMPLE_ROWS: usize = 30_000;
@@ -31,63 +30,77 @@ const TABLE_TARGET: usize = 3_200;
 #[derive(Debug)]
 pub struct Sample {
     random: Random,
+    /// The fraction of the table's rows that are offered.
+    offered_fraction: f64,
     seen: u64,
     probability: f64,
-    /// Each with its size, which includes its large values. Only a row that has some keeps its key.
-    rows: Vec<(KeyValue, usize)>,
+    rows: Vec<SampledRow>,
     bytes: usize,
 }
 
+#[derive(Debug)]
+struct SampledRow {
+    /// Only a row that has large values keeps its key.
+    stored: KeyValue,
+    /// Including its large values.
+    bytes: usize,
+    part: u32,
+}
+
 impl Sample {
-    /// Of no rows yet.
-    pub fn new(random: Random) -> Self {
-        Sample { random, seen: 0, probability: 1.0, rows: Vec::new(), bytes: 0 }
+    /// An empty sample, which will be offered each of the table's rows with the probability `offered_fraction`.
+    pub fn new(random: Random, offered_fraction: f64) -> Self {
+        Sample { random, offered_fraction, seen: 0, probability: 1.0, rows: Vec::new(), bytes: 0 }
     }
 
-    /// Counts a stored row, and may keep it.
+    /// Counts a stored row, and may keep it. The rows of one `part` were chosen together.
     ///
     /// # Errors
     /// XX001 if it is not a row.
-    pub fn offer(&mut self, row: &KeyValue) -> Result<(), SqlError> {
+    pub fn offer(&mut self, row: &KeyValue, part: u32) -> Result<(), SqlError> {
         self.seen += 1;
         if self.random.chance(self.probability) {
             // Copied: each is a piece of a whole page.
             let key = if has_references(&row.value) { Bytes::copy_from_slice(&row.key) } else { Bytes::new() };
             let bytes = whole_bytes(&row.value)?;
-            self.rows.push((KeyValue { key, value: Bytes::copy_from_slice(&row.value) }, bytes));
+            self.rows.push(SampledRow {
+                stored: KeyValue { key, value: Bytes::copy_from_slice(&row.value) },
+                bytes,
+                part,
+            });
             self.bytes += bytes;
         }
         while self.rows.len() > SAMPLE_ROWS || self.bytes > SAMPLE_BYTES {
             self.probability /= 2.0;
             self.rows.retain(|_| self.random.chance(0.5));
-            self.bytes = self.rows.iter().map(|(_, bytes)| bytes).sum();
+            self.bytes = self.rows.iter().map(|row| row.bytes).sum();
         }
         Ok(())
     }
 
     /// The rows that it has kept. Their large values must be loaded before [`Sample::statistics`].
     pub fn rows_mut(&mut self) -> Vec<&mut KeyValue> {
-        self.rows.iter_mut().map(|(row, _)| row).collect()
+        self.rows.iter_mut().map(|row| &mut row.stored).collect()
     }
 
-    /// The statistics of the table, all of whose rows at that time were offered. `target` applies to the columns that have
+    /// The statistics of the table whose rows at that time were offered. `target` applies to the columns that have
     /// no statistics target of their own.
     ///
     /// # Errors
     /// XX001 when a row does not decode; 57014 when the work is cancelled.
     pub fn statistics(&self, table: &Table, taken_ns: u64, target: Option<usize>) -> Result<TableStatistics, SqlError> {
         let index_id = table.primary.index_id;
-        let mut statistics = TableStatistics {
-            taken_ns,
-            rows: self.seen,
-            index_id,
-            columns: [].into(),
-            extended: [].into(),
-            terms: [].into(),
-        };
+        let rows = (self.seen as f64 / self.offered_fraction).round() as u64;
+        let mut statistics =
+            TableStatistics { taken_ns, rows, index_id, columns: [].into(), extended: [].into(), terms: [].into() };
         if self.rows.is_empty() {
             return Ok(statistics);
         }
+        let design = Design {
+            parts: self.rows.iter().map(|row| row.part).collect(),
+            read_fraction: self.offered_fraction,
+            kept_fraction: self.rows.len() as f64 / self.seen as f64,
+        };
         let default_target = target.unwrap_or(TARGET);
         let share = TABLE_TARGET / table.visible_positions.len().max(1);
         for &position in &table.visible_positions {
@@ -96,8 +109,8 @@ impl Sample {
             if target == 0 {
                 continue;
             }
-            let mut summary = summarize(self.values(table, position)?, column.ty, self.seen, target.min(share));
-            summary.distinct = summary.distinct.map(|found| column.tuning.distinct_among(self.seen).unwrap_or(found));
+            let mut summary = summarize(self.values(table, position)?, column.ty, &design, target.min(share));
+            summary.distinct = summary.distinct.map(|found| column.tuning.distinct_among(rows).unwrap_or(found));
             statistics.columns.insert(column.id, summary);
         }
 
@@ -110,7 +123,7 @@ impl Sample {
                     positions.iter().map(|position| self.values(table, *position)).collect::<Result<Vec<_>, _>>()?;
                 statistics
                     .extended
-                    .insert(object.id, ExtendedStatistics::of(&columns, &object.kinds, self.seen, target)?);
+                    .insert(object.id, ExtendedStatistics::of(&columns, &object.kinds, &design, target)?);
             }
         }
         self.add_terms(table, &mut statistics, default_target.min(share))?;
@@ -142,16 +155,18 @@ impl Sample {
         let (codec, mut row) = (table.codec.only(|place| place == position), table.absent_row());
         self.rows
             .iter()
-            .map(|(stored, _)| codec.decode_into(&stored.value, &mut row).map(|()| std::mem::take(&mut row[position])))
+            .map(|sampled| {
+                codec.decode_into(&sampled.stored.value, &mut row).map(|()| std::mem::take(&mut row[position]))
+            })
             .collect()
     }
 }
 
-/// Of a column of so many rows, from some of its values; at least one.
-pub(super) fn summarize(mut values: Vec<Datum>, ty: PgType, rows: u64, target: usize) -> ColumnStatistics {
+/// Of a column, from its values in a sample; at least one.
+pub(super) fn summarize(values: Vec<Datum>, ty: PgType, design: &Design, target: usize) -> ColumnStatistics {
     let (sampled, mut bytes) = (values.len() as f64, Vec::new());
-    values.retain(|value| !value.is_null());
-    values.iter().for_each(|value| pack(&mut bytes, value));
+    let mut values = Vec::from_iter(values.into_iter().enumerate().filter(|(_, value)| !value.is_null()));
+    values.iter().for_each(|(_, value)| pack(&mut bytes, value));
     let mut column = ColumnStatistics {
         ty,
         null_fraction: 1.0 - values.len() as f64 / sampled,
@@ -164,9 +179,12 @@ pub(super) fn summarize(mut values: Vec<Datum>, ty: PgType, rows: u64, target: u
     if values.is_empty() || !has_distribution(ty) {
         return column;
     }
-    values.sort_by(compare);
+    values.sort_by(|one, other| compare(&one.1, &other.1));
+    let (positions, values): (Vec<usize>, Vec<Datum>) = values.into_iter().unzip();
     let mut groups: Vec<&[Datum]> = values.chunk_by(|one, next| compare(one, next).is_eq()).collect();
-    column.distinct = Some(estimate_distinct(&groups, sampled / rows as f64));
+    let mut positions = &positions[..];
+    let rows_by_value = Vec::from_iter(groups.iter().filter_map(|group| positions.split_off(..group.len())));
+    column.distinct = Some(design.estimate_distinct(&rows_by_value));
 
     // Where not all fit, one is common that was met clearly more often than chance would have it.
     let average = values.len() as f64 / groups.len() as f64;

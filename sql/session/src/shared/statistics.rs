@@ -1,22 +1,24 @@
 //! Analyzing tables: when ANALYZE asks for it, and when the nodes have changed enough of one.
 //!
 //! ```text
-//!   a tenth of its rows changed ─▶ the transactions of that time have ended ─▶ all rows are read, a moment in the past ─▶ published
+//!   a tenth of its rows changed ─▶ the transactions of that time have ended ─▶ its rows are sampled, a moment in the past ─▶ published
 //! ```
 //!
 //! A node reports its changes to the cluster whenever they reach half its share of that tenth. So less than another twentieth goes
 //! unreported, and the reports for one analysis grow with the number of nodes, not with time.
+
+mod reading;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kv_types::version::Feature;
-use sql_catalog::{Sample, Table, TableStatistics};
+use sql_catalog::{Table, TableStatistics};
 use sql_context::apart::Apart;
 use sql_error::SqlError;
 use sql_execute::large_values::ValueLoader;
-use txn::{ScanRequest, Timestamp, Transaction, TxnOptions};
+use txn::{Span, Timestamp, Transaction, TxnOptions};
 
 use super::Shared;
 
@@ -29,8 +31,6 @@ const PAUSE: Duration = Duration::from_secs(60);
 
 /// How far in the past it is read, so that no short transaction is pushed by the read.
 const LAG: Duration = Duration::from_secs(1);
-
-const PAGE_BYTES: u64 = 512 << 10;
 
 const TERM_STATISTICS: Feature = Feature::v6("statistics of an inverted index");
 
@@ -105,6 +105,9 @@ impl Shared {
                 self.analyze(&self.resources.apart, table.clone(), self.database.now()?.minus(LAG), None).await
             {
                 tracing::info!(%error, table = table.name, "automatic ANALYZE failed");
+                // Its changes were taken from the counts, and it is still due.
+                let rows = catalog.statistics.of(table).map_or(0, |known| known.rows);
+                catalog.statistics.count_modified(table.id, changes_until_due(table, rows) as usize);
             } else if let Some(schema) = catalog.schema_by_id(table.schema_id) {
                 let recorder = self.resources.stats.counters.recorder(0, schema.database_id);
                 recorder.add_to_relation((table.id, None), &[(sql_stats::Counter::AutoAnalyzes, 1)]);
@@ -113,7 +116,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Reads all that was committed of a table at some time, at the priority of queries, and publishes its statistics.
+    /// Samples what was committed of a table at some time, at the priority of queries, and publishes its statistics.
     /// `target` is the `default_statistics_target` of the session that asks.
     pub(crate) async fn analyze(
         &self,
@@ -135,16 +138,10 @@ impl Shared {
         target: Option<usize>,
     ) -> Result<TableStatistics, SqlError> {
         let at = transaction.read_timestamp();
-        let mut sample = Sample::new(self.random.fork("sample"));
+        let (database, random) = (self.database.clone(), self.random.fork(&format!("sample at {}", at.wall_ns)));
         let statistics = apart.run(async move {
             let (start, end) = table.index_span(&table.primary);
-            let mut rest = Some(ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(start, end) });
-            while let Some(request) = rest {
-                sql_context::interrupt::check()?;
-                let page = transaction.scan(&request).await?;
-                page.rows.iter().try_for_each(|row| sample.offer(row))?;
-                rest = page.resume.map(|span| request.resumed(span));
-            }
+            let mut sample = reading::read_sample(&database, &transaction, Span { start, end }, target, random).await?;
             ValueLoader::new(&transaction).load_each(sample.rows_mut(), &|id| table.codec.has_column(id)).await?;
             sample.statistics(&table, at.wall_ns, target)
         });
