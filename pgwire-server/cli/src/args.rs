@@ -383,6 +383,9 @@ pub(super) struct Start {
     /// fail with SQLSTATE 53200, as other statements do. [default: 1/16 of --memory-mib]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub max_sql_memory_mib: Option<u32>,
+    /// Limit in MiB for the temporary files of all queries. Beyond it, queries fail with SQLSTATE 53400. [default: 8192]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_disk_temp_storage_mib: Option<u32>,
     /// Size of the storage engine's block cache in MiB. [default: 1/4 of --memory-mib for RocksDB, 1/64 for fjall]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(8..))]
     pub cache_mib: Option<u32>,

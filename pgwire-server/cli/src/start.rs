@@ -207,6 +207,7 @@ fn memory(start: &Start) -> MemoryBudget {
         block_cache: start.cache_mib.map(bytes),
         column_cache: start.column_cache_mib.map_or(usual.column_cache, bytes),
         column_file: start.column_file_mib.map(|mib| u64::from(mib) << 20),
+        temp_files: start.max_disk_temp_storage_mib.map(|mib| u64::from(mib) << 20),
         ..usual
     }
 }

@@ -123,6 +123,7 @@ impl NodeOptions {
         SqlSettings {
             query_memory_bytes: self.memory.sql,
             node_memory_bytes: self.memory.total,
+            temp_file_bytes: self.memory.temp_files.unwrap_or(SqlSettings::default().temp_file_bytes),
             column_cache: ColumnCacheSize { memory_bytes: self.memory.column_cache, file: Some(file) },
             connections: self.files.connections,
             reported: vec![

@@ -60,5 +60,6 @@ pub use kept_rows::KeptRows;
 pub use rows::{Batch, Cell, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
 pub use sequences::{CounterHandover, LastValues, NodeSequences, SessionSequences};
+pub use spill::TempFileOptions;
 pub use step_rows::{StepRows, TransitionRows};
 pub use transaction_id::assign_transaction_id;

@@ -26,7 +26,7 @@ use crate::outbox::{Message, Outbox, Request};
 use crate::peers::Peers;
 use crate::profile::Profile;
 use crate::routines::{Invocation, Routines, check_fields};
-use crate::spill::SpillSpace;
+use crate::spill::{SpillSpace, TempFileOptions};
 use crate::step_rows::{StepRows, TransitionRows};
 use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
@@ -61,7 +61,7 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// With threads from `query_tasks`, and so much memory for statements. `is_encrypted` applies to all temporary files.
+    /// With threads from `query_tasks`, and so much memory for statements.
     ///
     /// # Errors
     /// When DataFusion cannot be set up.
@@ -73,10 +73,10 @@ impl Resources {
         memory_bytes: usize,
         node_memory_bytes: usize,
         column_cache: &ColumnCacheSize,
-        is_encrypted: bool,
+        temp_files: TempFileOptions,
     ) -> Result<Self, SqlError> {
         let memory = Pool::new(memory_bytes);
-        let engine = Engine::new(SpillSpace::new(memory.clone(), is_encrypted))?;
+        let engine = Engine::new(SpillSpace::new(memory.clone(), temp_files))?;
         let apart = Apart::new(query_tasks).with_pool(&memory);
         let stats = Arc::new(NodeStats::new((database.now()?.wall_ns / 1_000).cast_signed()));
         peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
@@ -91,7 +91,7 @@ impl Resources {
             child_searches: sql_plan::foreign_key::ChildSearches::default(),
             engine,
             system_rows: sql_pg_catalog::RowCache::default(),
-            columns: ColumnCache::new(column_cache, is_encrypted, tasks.clone()),
+            columns: ColumnCache::new(column_cache, temp_files.is_encrypted, tasks.clone()),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),
         })

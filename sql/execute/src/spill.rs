@@ -25,14 +25,20 @@ use crate::temp_file::TempFile;
 
 type Result<T> = std::result::Result<T, SqlError>;
 
-/// The limit on the temporary files of all queries on a node.
-const NODE_BYTES_MAX: u64 = 8 << 30;
-
 /// State up to this size never spills.
 pub(crate) const UNSPILLED_BYTES: usize = 256 << 10;
 
 /// One data structure may take this fraction of the free memory. The rest covers its growth and the query's other operators.
 const MEMORY_SHARE: usize = 4;
+
+/// How a node keeps temporary files.
+#[derive(Clone, Copy, Debug)]
+pub struct TempFileOptions {
+    /// The limit on the files of all queries together.
+    pub bytes_max: u64,
+    /// Whether all temporary files are encrypted.
+    pub is_encrypted: bool,
+}
 
 /// Decides when to spill, and limits the disk space that spilling uses.
 #[derive(Clone, Debug)]
@@ -53,9 +59,15 @@ struct Quota {
 
 impl SpillSpace {
     /// For a node whose statements share this pool.
-    pub fn new(memory: Arc<Pool>, is_encrypted: bool) -> Self {
+    pub fn new(memory: Arc<Pool>, TempFileOptions { bytes_max, is_encrypted }: TempFileOptions) -> Self {
         let unlimited = SpillSpace { memory: memory.clone(), quotas: Vec::new(), counted: None, is_encrypted };
-        unlimited.part(&memory, Some(NODE_BYTES_MAX))
+        unlimited.part(&memory, Some(bytes_max))
+    }
+
+    /// For a node without memory to spare, and without a limit on its files.
+    #[cfg(test)]
+    pub fn for_tests(is_encrypted: bool) -> Self {
+        SpillSpace::new(Pool::new(0), TempFileOptions { bytes_max: 1 << 40, is_encrypted })
     }
 
     /// Whether the node encrypts its temporary files.
@@ -109,15 +121,15 @@ impl DiskUsage {
         let wanted = charge.amount() + bytes as usize;
         charge.try_resize(wanted).map_err(|refusal| io::Error::new(io::ErrorKind::FileTooLarge, refusal))?;
 
-        let has_reserve = |used_by_node: u64| {
+        let has_reserve = |used_by_node: u64, node_bytes_max: u64| {
             self.space.memory.share().is_some_and(|share| {
-                reserve_left(share, NODE_BYTES_MAX as usize, share.used(Limit::TempFiles), used_by_node as usize) > 0
+                reserve_left(share, node_bytes_max as usize, share.used(Limit::TempFiles), used_by_node as usize) > 0
             })
         };
         let mut fits = true;
         for (position, quota) in self.space.quotas.iter().enumerate() {
             let used = quota.used_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-            fits &= used <= quota.limit_bytes || (position == 0 && has_reserve(used));
+            fits &= used <= quota.limit_bytes || (position == 0 && has_reserve(used, quota.limit_bytes));
         }
         if fits { Ok(()) } else { Err(io::ErrorKind::FileTooLarge.into()) }
     }

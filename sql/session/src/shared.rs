@@ -59,6 +59,8 @@ pub struct SqlSettings {
     pub query_memory_bytes: usize,
     /// The memory of the whole node, from which the default limits of roles follow.
     pub node_memory_bytes: usize,
+    /// The limit on the temporary files of all queries together.
+    pub temp_file_bytes: u64,
     /// The room for the columns that large scans leave for the next ones.
     pub column_cache: ColumnCacheSize,
     /// Values of a sequence a node takes at a time.
@@ -86,6 +88,7 @@ impl Default for SqlSettings {
             ddl_wait_ms: 10_000,
             query_memory_bytes: 256 << 20,
             node_memory_bytes: 4 << 30,
+            temp_file_bytes: 8 << 30,
             column_cache: ColumnCacheSize { memory_bytes: 128 << 20, file: None },
             sequence_cache: 32,
             connections: ConnectionLimits::default(),
@@ -155,7 +158,7 @@ impl Shared {
             settings.query_memory_bytes,
             settings.node_memory_bytes,
             &settings.column_cache,
-            settings.is_encrypted,
+            sql_execute::TempFileOptions { bytes_max: settings.temp_file_bytes, is_encrypted: settings.is_encrypted },
         )?;
         let job_cluster = job_cluster::Adapter::new(&cluster, &database, &manager, &peers, &sessions);
         let backups = Arc::new(sql_backup::Node {

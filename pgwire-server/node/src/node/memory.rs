@@ -32,6 +32,8 @@ pub struct MemoryBudget {
     pub column_cache: usize,
     /// Not memory: the file for those that it has no room for. If not given, see [`MemoryBudget::column_file_on`].
     pub column_file: Option<u64>,
+    /// Not memory: the temporary files of all queries together, if not the SQL layer's default.
+    pub temp_files: Option<u64>,
     /// The storage engine's blocks. If not given, see [`MemoryBudget::block_cache_for`].
     pub block_cache: Option<usize>,
     /// The rows that were read by key lately.
@@ -55,6 +57,7 @@ impl MemoryBudget {
             sql: bytes / 16,
             column_cache: bytes / 16,
             column_file: None,
+            temp_files: None,
             block_cache: None,
             row_cache: bytes / 128,
             memtable: (bytes / 1024).clamp(16 << 20, 64 << 20).min(bytes / 128),

@@ -6,7 +6,7 @@ use super::*;
 use crate::temp_file::tests::MARKER;
 
 fn space(is_encrypted: bool) -> SpillSpace {
-    SpillSpace::new(Pool::new(0), is_encrypted)
+    SpillSpace::for_tests(is_encrypted)
 }
 
 fn shows_marker(bytes: &PagedBytes) -> bool {

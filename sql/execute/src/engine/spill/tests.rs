@@ -10,7 +10,7 @@ use crate::temp_file::tests::MARKER;
 #[test]
 fn datafusion_spills_are_encrypted_and_readable_while_they_grow() {
     for is_encrypted in [false, true] {
-        let file = SharedFile::create(&SpillSpace::new(Pool::new(0), is_encrypted)).unwrap();
+        let file = SharedFile::create(&SpillSpace::for_tests(is_encrypted)).unwrap();
         let mut writer = file.open_writer().unwrap();
         let mut chunks = block_on_stream(file.read_stream().unwrap());
 
@@ -34,7 +34,7 @@ fn datafusion_spills_are_encrypted_and_readable_while_they_grow() {
 #[test]
 fn errors_keep_their_sqlstate_through_datafusion() {
     let pool = Pool::new(0);
-    let file = SharedFile::create(&SpillSpace::new(pool.clone(), true).part(&pool, Some(100))).unwrap();
+    let file = SharedFile::create(&SpillSpace::for_tests(true).part(&pool, Some(100))).unwrap();
     let mut writer = file.open_writer().unwrap();
     let mut write = || writer.write_all(&[0; 60]).map(|()| writer.finish()).unwrap();
     write().unwrap();
