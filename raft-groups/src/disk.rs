@@ -133,4 +133,10 @@ pub trait Dir: Send + Sync + 'static {
     /// # Errors
     /// The disk's own.
     fn free_bytes(&self) -> io::Result<u64>;
+
+    /// The size of this disk, in the same bytes.
+    ///
+    /// # Errors
+    /// The disk's own.
+    fn capacity_bytes(&self) -> io::Result<u64>;
 }

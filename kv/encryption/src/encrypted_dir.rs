@@ -68,4 +68,8 @@ impl Dir for EncryptedDir {
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(self.inner.free_bytes()? / STORED_UNIT_BYTES as u64 * UNIT_BYTES as u64)
     }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        Ok(self.inner.capacity_bytes()? / STORED_UNIT_BYTES as u64 * UNIT_BYTES as u64)
+    }
 }

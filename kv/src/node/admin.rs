@@ -98,6 +98,8 @@ pub struct StatusInfo {
     pub draining: bool,
     /// Free room on its disk, in bytes.
     pub free_bytes: u64,
+    /// The size of its disk, in bytes.
+    pub capacity_bytes: u64,
     /// What the checks that it began came to.
     pub checks: CheckCounts,
     /// What its replicas have done.
@@ -536,6 +538,7 @@ impl Admin for Shared {
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),
             free_bytes: self.store.disk().free_bytes(),
+            capacity_bytes: self.store.disk().capacity_bytes(),
             checks: self.checker.counts(),
         }
     }

@@ -63,6 +63,10 @@ impl Dir for MonitoredDir {
     fn free_bytes(&self) -> io::Result<u64> {
         self.monitor.calls.track(Operation::FileMaintenance, || self.inner.free_bytes())
     }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.monitor.calls.track(Operation::FileMaintenance, || self.inner.capacity_bytes())
+    }
 }
 
 impl File for MonitoredFile {

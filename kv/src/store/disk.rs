@@ -37,6 +37,7 @@ pub struct DiskGuard {
 
 struct State {
     free_bytes: u64,
+    capacity_bytes: u64,
     is_full: bool,
     has_ballast: bool,
 }
@@ -51,7 +52,7 @@ impl DiskGuard {
             ballast_bytes: settings.disk_ballast_bytes,
             reserve_bytes: settings.disk_ballast_bytes.min(settings.disk_floor_bytes) / 2,
             is_closed: AtomicBool::new(false),
-            state: Mutex::new(State { free_bytes: u64::MAX, is_full: false, has_ballast }),
+            state: Mutex::new(State { free_bytes: u64::MAX, capacity_bytes: 0, is_full: false, has_ballast }),
         }
     }
 
@@ -61,10 +62,12 @@ impl DiskGuard {
     /// The disk's own.
     pub fn look(&self) -> io::Result<bool> {
         let free_bytes = self.dir.free_bytes()?;
+        let capacity_bytes = self.dir.capacity_bytes()?;
         let mut state = self.state.lock();
         let reopen_bytes = self.floor_bytes.saturating_add(self.ballast_bytes);
         let was_full = state.is_full;
         state.free_bytes = free_bytes;
+        state.capacity_bytes = capacity_bytes;
         state.is_full = free_bytes < if was_full { reopen_bytes } else { self.floor_bytes };
         if state.is_full != was_full {
             tracing::warn!(free_bytes, floor_bytes = self.floor_bytes, is_full = state.is_full, "disk space");
@@ -113,6 +116,11 @@ impl DiskGuard {
     /// Free room as of the last look, in bytes.
     pub fn free_bytes(&self) -> u64 {
         self.state.lock().free_bytes
+    }
+
+    /// The size of the disk as of the last look; 0 before the first.
+    pub fn capacity_bytes(&self) -> u64 {
+        self.state.lock().capacity_bytes
     }
 }
 

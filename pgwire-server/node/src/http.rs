@@ -170,6 +170,7 @@ fn readings(state: &HttpState, observation: Observation) -> Readings {
         disk_full: status.disk_full,
         hibernating: count(status.hibernating),
         disk_free_bytes: i64::try_from(status.free_bytes).unwrap_or(i64::MAX),
+        disk_capacity_bytes: status.capacity_bytes,
         disk_stalled: status.stall.is_some(),
         ready,
         live_nodes: count(live_nodes),

@@ -109,6 +109,8 @@ pub struct Readings {
     pub hibernating: i64,
     /// Free room on the disk.
     pub disk_free_bytes: i64,
+    /// The size of the disk.
+    pub disk_capacity_bytes: u64,
     /// Whether a storage call hangs.
     pub disk_stalled: bool,
     /// Whether `/health` returns 200.
@@ -295,7 +297,7 @@ impl Metrics {
         self.underreplicated.set(readings.underreplicated);
         self.unavailable.set(readings.unavailable);
         self.nodes.set(readings.nodes);
-        self.resources.set(readings.sql_memory_bytes, readings.disk_full);
+        self.resources.set(readings.sql_memory_bytes, readings.disk_full, readings.disk_capacity_bytes);
         self.hibernating.set(readings.hibernating);
         self.disk_free_bytes.set(readings.disk_free_bytes);
         self.disk_stalled.set(i64::from(readings.disk_stalled));

@@ -256,7 +256,6 @@ impl StartingNode {
     fn start_metrics(&mut self) -> Arc<Metrics> {
         let metrics = Metrics::new();
         metrics.resources.set_memory_limits(self.options.memory.total, self.options.memory.sql);
-        metrics.resources.watch_disk(self.options.data.clone(), &self.clients);
         metrics.engine.watch(&self.storage.engine, &self.clients);
         self.storage.log_dir = metrics.resources.time_log_syncs(Arc::clone(&self.storage.log_dir));
         metrics

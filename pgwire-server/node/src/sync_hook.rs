@@ -59,6 +59,10 @@ impl Dir for Hooked<dyn Dir> {
     fn free_bytes(&self) -> io::Result<u64> {
         self.inner.free_bytes()
     }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.inner.capacity_bytes()
+    }
 }
 
 impl File for Hooked<dyn File> {

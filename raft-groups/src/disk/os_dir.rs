@@ -105,6 +105,17 @@ impl Dir for OsDir {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
+        self.volume_bytes().map(|(free, _)| free)
+    }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.volume_bytes().map(|(_, capacity)| capacity)
+    }
+}
+
+impl OsDir {
+    /// The free bytes and the size of its file system.
+    fn volume_bytes(&self) -> io::Result<(u64, u64)> {
         let path = CString::new(self.path.as_os_str().as_bytes())?;
         // SAFETY: an all-zero `statvfs` is a valid value of a plain C struct.
         let mut answer: libc::statvfs = unsafe { std::mem::zeroed() };
@@ -112,7 +123,7 @@ impl Dir for OsDir {
         if unsafe { libc::statvfs(path.as_ptr(), &raw mut answer) } != 0 {
             return Err(io::Error::last_os_error());
         }
-        Ok(answer.f_bavail as u64 * answer.f_frsize as u64)
+        Ok((answer.f_bavail as u64 * answer.f_frsize as u64, answer.f_blocks as u64 * answer.f_frsize as u64))
     }
 }
 

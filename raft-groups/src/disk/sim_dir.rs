@@ -218,6 +218,10 @@ impl Dir for SimDir {
         disk.check_alive()?;
         Ok(disk.faults.capacity_bytes.map_or(u64::MAX, |capacity| capacity.saturating_sub(disk.image.used_bytes())))
     }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        Ok(self.disk.lock().faults.capacity_bytes.unwrap_or(u64::MAX))
+    }
 }
 
 /// An open file of a simulated directory.

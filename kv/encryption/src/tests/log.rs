@@ -228,6 +228,10 @@ impl Dir for Recorded<SimDir> {
     fn free_bytes(&self) -> io::Result<u64> {
         self.inner.free_bytes()
     }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.inner.capacity_bytes()
+    }
 }
 
 impl File for Recorded<Arc<dyn File>> {

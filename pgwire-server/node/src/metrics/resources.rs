@@ -1,22 +1,14 @@
 //! Metrics of memory, disk and certificates.
 
-use std::ffi::CString;
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
-use clock::Tasks;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use raft_groups::disk::Dir;
 
 use super::sync_latency::SyncLatency;
-
-/// How often the size of the volume is read. It can be resized while the node runs.
-const CAPACITY_INTERVAL: Duration = Duration::from_secs(10);
 
 type ByteGauge = Gauge<u64, AtomicU64>;
 
@@ -72,21 +64,8 @@ impl ResourceMetrics {
         self.log_syncs.wrap(log)
     }
 
-    /// Reads the size of the volume in the background, so that a hung disk cannot block a scrape.
-    pub(crate) fn watch_disk(&self, data: PathBuf, tasks: &Tasks) {
-        let (gauge, pool) = (self.disk_capacity.clone(), tasks.clone());
-        drop(tasks.spawn("disk capacity", async move {
-            loop {
-                let data = data.clone();
-                if let Some(bytes) = pool.blocking(move || capacity_bytes(&data)).await {
-                    gauge.set(bytes);
-                }
-                tokio::time::sleep(CAPACITY_INTERVAL).await;
-            }
-        }));
-    }
-
-    pub(super) fn set(&self, sql_memory_bytes: usize, is_disk_full: bool) {
+    pub(super) fn set(&self, sql_memory_bytes: usize, is_disk_full: bool, disk_capacity_bytes: u64) {
+        self.disk_capacity.set(disk_capacity_bytes);
         self.sql_memory.set(sql_memory_bytes as u64);
         self.disk_full.set(is_disk_full.into());
         if let Some(bytes) = resident_bytes() {
@@ -99,14 +78,4 @@ fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
-}
-
-#[allow(clippy::unnecessary_cast, reason = "the fields' types differ between platforms")]
-fn capacity_bytes(path: &Path) -> Option<u64> {
-    let path = CString::new(path.as_os_str().as_bytes()).ok()?;
-    // SAFETY: all-zero bytes are a valid value of this plain C struct.
-    let mut volume: libc::statvfs = unsafe { std::mem::zeroed() };
-    // SAFETY: the path ends with a zero byte, and both pointers outlive the call.
-    let status = unsafe { libc::statvfs(path.as_ptr(), &raw mut volume) };
-    (status == 0).then(|| (volume.f_blocks as u64).saturating_mul(volume.f_frsize as u64))
 }
