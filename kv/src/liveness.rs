@@ -9,6 +9,7 @@
 //! Safety never rests on the timing of heartbeats: leases live in timestamp space, and Raft counts its own votes. They
 //! steer placement, and name the missing nodes in errors. Descriptors also tell whether all nodes read one clock.
 
+mod records;
 mod regions;
 mod registry;
 mod round_trips;
@@ -16,7 +17,9 @@ mod round_trips;
 use clock::Timestamp;
 
 use crate::locality::Locality;
+use crate::placement::DiskRoom;
 
+pub(crate) use records::Records;
 pub(crate) use regions::missing_quorum;
 pub use registry::{Member, Registry, write_descriptor, write_membership, write_status};
 
@@ -94,6 +97,59 @@ pub struct NodeStatus {
     /// The format that its store has durably reached.
     #[prost(uint32, tag = "12")]
     pub store_version: u32,
+    /// The heartbeat since which it has [resembled](NodeStatus::resembles) this status.
+    #[prost(message, optional, tag = "13")]
+    pub changed: Option<Timestamp>,
+    /// The size of its disk, in bytes; 0 if the node does not say.
+    #[prost(uint64, tag = "14")]
+    pub capacity_bytes: u64,
+}
+
+impl NodeStatus {
+    /// Whether a node that knows the other status need not be sent this one, apart from its timestamps.
+    pub(crate) fn resembles(&self, other: &NodeStatus) -> bool {
+        let exact = |status: &NodeStatus| {
+            let flags = (status.disk_full, status.draining, status.protected.is_some(), status.room());
+            (flags, status.replicas, status.leases, status.receiving, status.store_version)
+        };
+        let is_near = |one: u64, other: u64, noise: u64| one.abs_diff(other) <= noise.max(one / 100);
+
+        exact(self) == exact(other)
+            && is_near(self.free_bytes, other.free_bytes, 0)
+            && is_near(self.bytes, other.bytes, 256 << 10)
+            && is_near(self.requests, other.requests, 10)
+    }
+
+    /// How full its disk is.
+    pub fn room(&self) -> DiskRoom {
+        DiskRoom::of(self.free_bytes, self.capacity_bytes)
+    }
+}
+
+/// The heartbeats of all nodes, for a node that knows their earlier ones. Its size depends on the news, not on the cluster.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct LivenessSummary {
+    /// The timestamp at which the records were read.
+    #[prost(message, required, tag = "1")]
+    pub read_timestamp: Timestamp,
+    /// How long before this answer that read began, at most.
+    #[prost(uint64, tag = "2")]
+    pub age_ms: u64,
+    /// A checksum of the descriptors, memberships, settings and the cluster version.
+    #[prost(fixed32, tag = "3")]
+    pub digest: u32,
+    /// The statuses that have changed, are late, or protect an old snapshot.
+    #[prost(message, repeated, tag = "4")]
+    pub statuses: Vec<NodeStatus>,
+    /// The nodes that have written no status lately.
+    #[prost(uint64, repeated, tag = "5")]
+    pub silent: Vec<u64>,
+    /// The oldest heartbeat of all other nodes.
+    #[prost(message, required, tag = "6")]
+    pub heartbeat: Timestamp,
+    /// The oldest timestamp that they protect.
+    #[prost(message, required, tag = "7")]
+    pub protected: Timestamp,
 }
 
 /// Whether a node is to stay.

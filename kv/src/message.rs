@@ -1,6 +1,7 @@
 //! What nodes say to each other beside Raft: one request and one answer message, of class `Kv`.
 
 mod check;
+mod closed_delta;
 mod describe;
 mod explain;
 mod nodes;
@@ -10,6 +11,7 @@ use clock::Timestamp;
 use prost::Message;
 
 pub use check::{AskCheck, CheckRange, CheckState, RangeChecked, ReadChecked};
+pub use closed_delta::{ClosedDelta, ClosedDeltaAnswer, ClosedEntry};
 pub use describe::describe;
 pub use explain::{Explain, Explained, Explanation};
 pub use nodes::{DrainRequest, Drained, MembershipSet, NodeList, NodeRecord, SetMembership};
@@ -17,7 +19,7 @@ pub use nodes::{DrainRequest, Drained, MembershipSet, NodeList, NodeRecord, SetM
 use crate::api::{BatchRequest, BatchResponse, WireError};
 use crate::consistency::Piece;
 use crate::descriptor::RangeDescriptor;
-use crate::liveness::NodeDescriptor;
+use crate::liveness::{LivenessSummary, NodeDescriptor};
 use crate::locality::Locality;
 use crate::replica::ClosedTimestamp;
 use crate::settings::SettingRow;
@@ -29,7 +31,7 @@ pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
     #[prost(
         oneof = "NodeRequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 35, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24, 25, 35, 40"
     )]
     pub kind: Option<NodeRequestKind>,
 }
@@ -109,13 +111,20 @@ pub enum NodeRequestKind {
     /// These timestamps are closed. Requires cluster version 5.
     #[prost(message, tag = "23")]
     PushClosed(ClosedTimestamps),
+    /// Summarize the nodes' heartbeats for a node that knows them as of this timestamp. Requires cluster version 6.
+    #[prost(message, tag = "24")]
+    SummarizeLiveness(Timestamp),
+    /// A [`ConfirmIdle`](Self::ConfirmIdle) or [`PushClosed`](Self::PushClosed), as its difference from the last one. Requires
+    /// cluster version 6.
+    #[prost(message, tag = "25")]
+    ClosedDelta(ClosedDelta),
 }
 
 /// An answer from node to node.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeAnswer {
     /// Which one.
-    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17")]
+    #[prost(oneof = "NodeAnswerKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17, 18, 19")]
     pub kind: Option<NodeAnswerKind>,
     /// The answering node's scheduler delay, for admission control at the gateway. Only a hint: nodes of cluster version 4
     /// neither send nor read it.
@@ -174,6 +183,12 @@ pub enum NodeAnswerKind {
     /// To the question for closed timestamps.
     #[prost(message, tag = "17")]
     Closed(ClosedTimestamps),
+    /// To the request for a summary of heartbeats.
+    #[prost(message, tag = "18")]
+    Liveness(LivenessSummary),
+    /// To a difference of closed timestamps.
+    #[prost(message, tag = "19")]
+    ClosedDelta(ClosedDeltaAnswer),
 }
 
 /// See [`NodeRequestKind::Ping`].

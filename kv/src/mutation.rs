@@ -154,6 +154,8 @@ clock::mutants! {
     NewestWriteNotRaised = "newest-write-not-raised",
     /// An idle GLOBAL range stops closing timestamps, and hibernates.
     GlobalHibernates = "global-hibernates",
+    /// A summary of heartbeats does not name the nodes that are silent, so they count among those that live.
+    SummaryOmitsSilent = "summary-omits-silent",
     /// A prepared transaction is aborted like any other whose coordinator is silent.
     PreparedNeedsHeartbeats = "prepared-needs-heartbeats",
     /// A reader moves a prepared transaction without checking that its reads still hold.

@@ -15,6 +15,7 @@
 mod admin;
 mod checker;
 mod clocks;
+mod closed_deltas;
 mod conformance;
 mod departure;
 mod drain;
@@ -31,6 +32,7 @@ mod idle_closing;
 mod init;
 mod learners;
 mod lease_shedding;
+mod liveness_summaries;
 mod maintenance;
 mod merge;
 mod outage;
@@ -79,7 +81,7 @@ use crate::api::Sender;
 use crate::engine::{Engine, EngineError};
 use crate::lineage::{GuardedTransport, LineageError};
 use crate::live_index::Tuning;
-use crate::liveness::{NodeDescriptor, Registry};
+use crate::liveness::{NodeDescriptor, NodeStatus, Registry};
 use crate::locality::Locality;
 use crate::mvcc::CachedEngine;
 use crate::router::{LocalRanges, Router};
@@ -240,6 +242,10 @@ pub(crate) struct Shared {
     zones: zones::KnownZones,
     maintenance: maintenance::Maintenance,
     checker: checker::Checker,
+    closed_streams: closed_deltas::ClosedStreams,
+    summary_source: liveness_summaries::SummarySource,
+    /// The status with which this node's figures last changed, if it is known to be written.
+    published: Mutex<Option<NodeStatus>>,
     /// Set once the node serves SQL.
     peer_handler: OnceLock<PeerHandler>,
     /// From when on this node's readers read, once it has any.
@@ -322,6 +328,9 @@ impl Node {
             maintenance: maintenance::Maintenance::default(),
             checker: checker::Checker::new(config.random.fork(&format!("checker {node_id}"))),
             join,
+            closed_streams: closed_deltas::ClosedStreams::default(),
+            summary_source: liveness_summaries::SummarySource::default(),
+            published: Mutex::default(),
             peer_handler: OnceLock::new(),
             protected: Mutex::default(),
             hints: tokio::sync::Mutex::default(),

@@ -14,7 +14,8 @@
 //!
 //! What the [zone](crate::zone) asks comes first. Within that:
 //!
-//! Copies move to where they stand further apart, then so that nodes hold about as many, of about as many bytes; leases to where the
+//! Copies move to where they stand further apart, then off [nearly full disks](DiskRoom), then so that nodes hold about as many, of
+//! about as many bytes; leases to where the
 //! requests come from, then so that nodes hold about as many, and serve about as much ([`balance`]). How many a leader may move at a time,
 //! and where to, is its share of what the nodes lack ([`Shares`]).
 //!
@@ -36,6 +37,7 @@ mod bounds;
 mod choose;
 mod cluster;
 mod copies;
+mod disk_room;
 mod leases;
 mod membership;
 mod non_voters;
@@ -53,6 +55,7 @@ use bytes::Bytes;
 
 pub use bounds::may_merge_left;
 pub use cluster::ClusterView;
+pub use disk_room::DiskRoom;
 pub use shares::{Openings, Shares};
 
 use crate::descriptor::{Freeze, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -94,6 +97,8 @@ pub struct NodeView {
     pub requests: u64,
     /// It has no room.
     pub disk_full: bool,
+    /// How close its disk is to being full.
+    pub room: DiskRoom,
     /// It is being decommissioned: gets no replicas, and those it has are replaced, though it still serves them.
     pub is_leaving: bool,
 }

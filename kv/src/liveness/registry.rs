@@ -1,24 +1,25 @@
 //! What this node knows of the others, and of the cluster's settings: in memory, fed by announcements and by reading the records now
 //! and then.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clock::{Hlc, Timestamp};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use prost::Message;
 
 use super::round_trips::RoundTrips;
-use super::{Locality, Membership, NodeDescriptor, NodeMembership, NodeStatus};
-use crate::api::{BatchHeader, BatchRequest, KvError, Put, RequestKind, ResponseKind, Scan, Sender, Span};
+use super::{LivenessSummary, Locality, Membership, NodeDescriptor, NodeMembership, NodeStatus, Records};
+use crate::api::{BatchHeader, BatchRequest, KvError, Put, RequestKind, Sender};
 use crate::gates::Gates;
 use crate::keys;
-use crate::placement::{ClusterView, NodeHealth, NodeView};
-use crate::settings::{ClusterSettings, SettingRow, Settings};
-use crate::version::{ClusterVersion, VersionRecord};
+use crate::placement::{ClusterView, DiskRoom, NodeHealth, NodeView};
+use crate::settings::{ClusterSettings, Settings};
+use crate::version::{ClusterVersion, Feature};
+
+const DISK_ROOM: Feature = Feature::v6("placement by disk space");
 
 /// Round trips are compared in steps of this many milliseconds, so that jitter does not reorder nearby nodes.
 const DISTANCE_STEP_MS: u128 = 5;
@@ -57,8 +58,8 @@ pub struct Registry {
     members: RwLock<BTreeMap<u64, Member>>,
     own: RwLock<Option<u64>>,
     round_trips: RwLock<RoundTrips>,
-    /// Whether the records were read in this life.
-    was_read: AtomicBool,
+    /// The timestamp and the digest of the last reading or summary in this life. Locked before `members`, while one is applied.
+    last_read: Mutex<Option<(Timestamp, u32)>>,
 }
 
 impl Registry {
@@ -74,7 +75,7 @@ impl Registry {
             members: RwLock::default(),
             own: RwLock::default(),
             round_trips: RwLock::default(),
-            was_read: AtomicBool::new(false),
+            last_read: Mutex::default(),
         }
     }
 
@@ -90,7 +91,12 @@ impl Registry {
 
     /// Whether the node records were read since this node started.
     pub(crate) fn was_read(&self) -> bool {
-        self.was_read.load(Ordering::Acquire)
+        self.read_timestamp().is_some()
+    }
+
+    /// The timestamp as of which the node records are known.
+    pub(crate) fn read_timestamp(&self) -> Option<Timestamp> {
+        self.last_read.lock().map(|(timestamp, _)| timestamp)
     }
 
     /// Says which of the nodes this is.
@@ -210,6 +216,8 @@ impl Registry {
                 leases: status.leases,
                 requests: status.requests,
                 disk_full: status.disk_full,
+                // Older nodes do not tell the size of their disks, and would move replicas back.
+                room: if self.gates.active() >= DISK_ROOM.since { status.room() } else { DiskRoom::Ample },
                 is_leaving: member.membership != Membership::Active,
             }
         };
@@ -218,9 +226,10 @@ impl Registry {
 
     /// The lowest timestamp that a node protects which is not dead. One whose heartbeat was not read yet may protect anything.
     pub fn oldest_protected(&self) -> Timestamp {
+        let was_read = self.was_read();
         let protected = |member: &Member| match &member.status {
             Some(status) => status.protected.filter(|_| self.health_of(member) != NodeHealth::Dead),
-            None => (!self.was_read.load(Ordering::Acquire)).then_some(Timestamp::MIN),
+            None => (!was_read).then_some(Timestamp::MIN),
         };
         self.members.read().values().filter_map(protected).min().unwrap_or(Timestamp::MAX)
     }
@@ -259,32 +268,39 @@ impl Registry {
     /// # Errors
     /// As any read.
     pub async fn refresh(&self, sender: &dyn Sender, timeout_ms: u64) -> Result<Vec<NodeDescriptor>, KvError> {
-        let scan = |kind: u8| -> RequestKind {
-            let Span { start, end } = keys::system_span(kind);
-            RequestKind::Scan(Scan { start, end, ..Scan::default() })
-        };
-        let header = BatchHeader { timeout_ms, ..BatchHeader::default() };
-        let requests = [b'n', b'l', b'm', b's', b'v'].map(|kind| scan(kind).into()).to_vec();
-        let mut responses = sender.send(BatchRequest { header, requests }).await?.responses.into_iter();
-        let mut rows = || match responses.next().and_then(|response| response.kind) {
-            Some(ResponseKind::Rows(rows)) => rows.rows,
-            _ => Vec::new(),
-        };
-        let descriptors: Vec<NodeDescriptor> =
-            rows().into_iter().filter_map(|row| NodeDescriptor::decode(row.value).ok()).collect();
-        let fresh = descriptors.into_iter().filter(|descriptor| self.learn(descriptor)).collect();
-        for status in rows().into_iter().filter_map(|row| NodeStatus::decode(row.value).ok()) {
-            self.note(&status);
-        }
-        for record in rows().into_iter().filter_map(|row| NodeMembership::decode(row.value).ok()) {
-            self.note_membership(&record);
-        }
-        self.cluster.learn(rows().iter().filter_map(SettingRow::of).collect());
-        if let Some(record) = rows().pop().and_then(|row| VersionRecord::decode(row.value).ok()) {
+        let records = Records::read(sender, timeout_ms).await?;
+
+        let mut last_read = self.last_read.lock();
+        let fresh = records.descriptors.into_iter().filter(|descriptor| self.learn(descriptor)).collect();
+        records.statuses.iter().for_each(|status| self.note(status));
+        records.memberships.iter().for_each(|record| self.note_membership(record));
+        self.cluster.learn(records.settings);
+        if let Some(record) = records.version {
             self.gates.set_record(record);
         }
-        self.was_read.store(true, Ordering::Release);
+        *last_read = Some((records.read_timestamp, records.digest));
         Ok(fresh)
+    }
+
+    /// Takes note of a summary. Returns `false`, and changes nothing, if other records than statuses differ from those read last.
+    pub(crate) fn apply_summary(&self, summary: &LivenessSummary) -> bool {
+        let mut last_read = self.last_read.lock();
+        let Some((read_timestamp, _)) = last_read.as_mut().filter(|(_, digest)| *digest == summary.digest) else {
+            return false;
+        };
+        *read_timestamp = summary.read_timestamp;
+
+        summary.statuses.iter().for_each(|status| self.note(status));
+        let mut excepted = BTreeSet::from_iter(summary.statuses.iter().map(|status| status.node_id));
+        excepted.extend(summary.silent.iter().copied().chain(*self.own.read()));
+
+        for (_, member) in self.members.write().iter_mut().filter(|(node_id, _)| !excepted.contains(node_id)) {
+            if let Some(status) = member.status.as_mut().filter(|status| status.heartbeat < summary.heartbeat) {
+                status.heartbeat = summary.heartbeat;
+                status.protected = status.protected.and(Some(summary.protected));
+            }
+        }
+        true
     }
 }
 

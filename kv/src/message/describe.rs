@@ -49,6 +49,8 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::ConfirmIdle(asked) => format!("are {} ranges idle?", asked.ranges.len()),
         NodeRequestKind::PushClosed(closed) => format!("closed timestamps of {} ranges", closed.ranges.len()),
         NodeRequestKind::AskClosed(ask) => format!("what is closed of {:?}?", ask.range_ids),
+        NodeRequestKind::SummarizeLiveness(_) => "summarize the heartbeats".to_owned(),
+        NodeRequestKind::ClosedDelta(delta) => format!("{} changed closed timestamps", delta.changed.len()),
         NodeRequestKind::Drain(_) => "drain".to_owned(),
         NodeRequestKind::Peer(question) => format!("a question of {} bytes for SQL", question.len()),
         NodeRequestKind::Explain(explain) => format!("why is range {} where it is?", explain.range_id),
@@ -147,6 +149,8 @@ fn answer_words(kind: &NodeAnswerKind) -> String {
                 |it: &ClosedTimestamp| format!("range {} to {} from {} on", it.range_id, it.timestamp, it.index);
             format!("closed: {}", closed.ranges.iter().map(words).collect::<Vec<_>>().join(", "))
         }
+        NodeAnswerKind::Liveness(summary) => format!("a summary with {} heartbeats", summary.statuses.len()),
+        NodeAnswerKind::ClosedDelta(answer) => format!("{answer:?}"),
         NodeAnswerKind::Peer(answer) => format!("an answer of {} bytes from SQL", answer.len()),
         NodeAnswerKind::Explained(explained) => format!("{} decisions", explained.decisions.len()),
         NodeAnswerKind::Piece(piece) => format!("{} entries, {:08x}", piece.digest.entries, piece.digest.crc),

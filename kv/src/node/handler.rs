@@ -43,16 +43,14 @@ impl Handler for KvHandler {
         let node = self.node.upgrade().ok_or("the node is shutting down")?;
         let request = NodeRequest::decode(body).map_err(|error| format!("unreadable request: {error}"))?;
         let kind = request.kind.ok_or("unknown request type; the sender may run a newer version")?;
+        let failed = |error| NodeAnswerKind::Error(WireError { kind: Some(error) });
         let answer = match kind {
             NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
                 Ok(response) => NodeAnswerKind::Batch(node.with_descriptor(from, response)),
-                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
+                Err(error) => failed(error),
             },
             NodeRequestKind::Ping(_) => NodeAnswerKind::Done(Pong {}),
-            NodeRequestKind::Join(join) => match node.let_in(join).await {
-                Ok(joined) => NodeAnswerKind::Joined(joined),
-                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
-            },
+            NodeRequestKind::Join(join) => node.let_in(join).await.map_or_else(failed, NodeAnswerKind::Joined),
             NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
             NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
             NodeRequestKind::Discover(_) => NodeAnswerKind::Known(node.known()),
@@ -69,22 +67,26 @@ impl Handler for KvHandler {
                 let Interval { earliest_ns, latest_ns } = node.hlc.interval();
                 NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared: node.hlc.is_shared() })
             }
-            NodeRequestKind::CheckRange(check) => match node.check_range(check.range_id).await {
-                Ok(checked) => NodeAnswerKind::RangeChecked(checked),
-                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
-            },
+            NodeRequestKind::CheckRange(check) => {
+                node.check_range(check.range_id).await.map_or_else(failed, NodeAnswerKind::RangeChecked)
+            }
             NodeRequestKind::AskCheck(ask) => NodeAnswerKind::Check(node.answer_check(ask).into()),
             NodeRequestKind::ReadChecked(read) => NodeAnswerKind::Piece(node.answer_piece(read).await?),
             NodeRequestKind::ListNodes(_) => NodeAnswerKind::Nodes(node.node_list()),
             NodeRequestKind::SetMembership(set) => match node.decide_membership(set.node_id, set.membership()).await {
                 Ok(replicas) => NodeAnswerKind::MembershipSet(MembershipSet { replicas }),
-                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
+                Err(error) => failed(error),
             },
-            NodeRequestKind::Drain(request) => match super::drain::step(&node, request.force).await {
-                Ok(drained) => NodeAnswerKind::Drained(drained),
-                Err(error) => NodeAnswerKind::Error(WireError { kind: Some(error) }),
-            },
+            NodeRequestKind::Drain(request) => {
+                super::drain::step(&node, request.force).await.map_or_else(failed, NodeAnswerKind::Drained)
+            }
+            NodeRequestKind::SummarizeLiveness(since) => {
+                node.summarize_liveness(since).await.map_or_else(failed, NodeAnswerKind::Liveness)
+            }
             NodeRequestKind::ConfirmIdle(asked) => NodeAnswerKind::Closed(super::idle_closing::confirm(&node, asked)),
+            NodeRequestKind::ClosedDelta(delta) => {
+                NodeAnswerKind::ClosedDelta(super::idle_closing::answer_delta(&node, from.0, delta))
+            }
             NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
             NodeRequestKind::PushClosed(closed) => node.learn_closed(closed),
             NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),

@@ -21,6 +21,9 @@ use crate::store::Hints;
 /// How long a node waits for another one's answer to its announcement.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// After a failed heartbeat, a node announces itself to so many join addresses and as many nodes. Larger clusters take turns.
+const SOUGHT_MAX: usize = 4;
+
 impl Shared {
     /// Takes note of a node that has started.
     pub(super) async fn meet(&self, node: &NodeDescriptor) {
@@ -37,14 +40,32 @@ impl Shared {
     /// Tells every known node that this one has started, and hears from them who else there is. First those at the addresses
     /// it was told to join: the whole cluster may have moved while it was away.
     pub(super) async fn announce(&self) {
-        let body = NodeRequest::encode_kind(NodeRequestKind::Announce(Announce { node: self.descriptor.clone() }));
         let others = self.join.iter().filter(|address| **address != self.descriptor.address);
-        let calls =
-            others.map(|address| self.transport.call_address(address, Class::Kv, body.clone(), ANNOUNCE_TIMEOUT));
+        self.announce_to(others.collect(), vec![self.identity.node_id]).await;
+    }
+
+    /// The same to a few of them, and to the nodes that those newly tell of. While the heartbeats' range is unavailable, every node
+    /// does this once an interval.
+    async fn seek_others(&self, attempt: usize) {
+        let addresses = Vec::from_iter(self.join.iter().filter(|address| **address != self.descriptor.address));
+        let mut passed = self.registry.nodes();
+        let others = Vec::from_iter(passed.iter().copied().filter(|node| *node != self.identity.node_id));
+
+        let turn = attempt + self.identity.node_id as usize;
+        let sought = in_turn(&others, turn);
+        passed.retain(|node| !sought.contains(node));
+        self.announce_to(in_turn(&addresses, turn), passed).await;
+    }
+
+    /// Announces this node at some addresses, and then to all nodes that are not `told` yet.
+    async fn announce_to(&self, addresses: Vec<&String>, mut told: Vec<u64>) {
+        let body = NodeRequest::encode_kind(NodeRequestKind::Announce(Announce { node: self.descriptor.clone() }));
+        let calls = addresses
+            .into_iter()
+            .map(|address| self.transport.call_address(address, Class::Kv, body.clone(), ANNOUNCE_TIMEOUT));
         for answer in futures::future::join_all(calls).await.into_iter().flatten() {
             self.hear(answer).await;
         }
-        let mut told = vec![self.identity.node_id];
         loop {
             let nodes: Vec<u64> = self.registry.nodes().into_iter().filter(|node| !told.contains(node)).collect();
             if nodes.is_empty() {
@@ -78,11 +99,20 @@ impl Shared {
         Upgrade(self).persist_versions().await
     }
 
+    /// Reads the other nodes' heartbeats, by a summary if possible. REQUIRES: this node's descriptor is written.
+    async fn read_heartbeats(&self, timeout_ms: u64) -> Result<(), KvError> {
+        let begun = self.wall_now();
+        let Some(age) = self.read_summary().await else { return self.read_and_share_clock(timeout_ms).await };
+        self.share_clock(begun.minus(age));
+        Upgrade(self).persist_versions().await
+    }
+
     fn status_now(&self) -> Result<NodeStatus, KvError> {
         let mut status = NodeStatus {
             node_id: self.identity.node_id,
             heartbeat: self.hlc.now().map_err(|error| clock_error(0, &error))?,
             free_bytes: self.store.disk().free_bytes(),
+            capacity_bytes: self.store.disk().capacity_bytes(),
             disk_full: self.store.disk().is_full().is_some(),
             draining: self.draining.load(Ordering::SeqCst),
             protected: *self.protected.lock(),
@@ -121,11 +151,26 @@ impl Shared {
     }
 }
 
+/// At most [`SOUGHT_MAX`] of them, and others in the next turn.
+fn in_turn<T: Copy>(all: &[T], turn: usize) -> Vec<T> {
+    let first = if all.len() > SOUGHT_MAX { turn * SOUGHT_MAX % all.len() } else { 0 };
+    all.iter().cycle().skip(first).take(all.len().min(SOUGHT_MAX)).copied().collect()
+}
+
 /// Writes the node's heartbeat once.
 pub(super) async fn say(shared: &Shared) -> Result<(), KvError> {
-    let status = shared.status_now()?;
+    let mut status = shared.status_now()?;
+    // After a write that fails or overlaps another, the next status counts as changed.
+    let published = shared.published.lock().take().filter(|published| published.resembles(&status));
+    status.changed = Some(published.as_ref().unwrap_or(&status).heartbeat);
+
     shared.registry.note(&status);
-    liveness::write_status(&*shared.router, &status, shared.settings.liveness_interval_ms).await
+    liveness::write_status(&*shared.router, &status, shared.settings.liveness_interval_ms).await?;
+
+    // Summaries omit a change that was written too late.
+    let deadline = status.heartbeat.plus(2 * Duration::from_millis(shared.settings.liveness_interval_ms));
+    *shared.published.lock() = published.or((shared.wall_now() < deadline).then_some(status));
+    Ok(())
 }
 
 /// The loop: the descriptor until it is written, then heartbeats, for ever.
@@ -133,6 +178,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let interval = Duration::from_millis(shared.settings.liveness_interval_ms);
     let timeout_ms = shared.settings.liveness_interval_ms;
     let mut is_registered = false;
+    let mut failures = 0;
     loop {
         // Counted from the start of the round, so that one that timed out is repeated before the node looks dead.
         let next_round = tokio::time::sleep(interval);
@@ -145,10 +191,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
         if let Err(error) = say(&shared).await {
             tracing::debug!(%error, "a heartbeat was not written");
             // The others may have moved, and this node too: whoever has heard of either brings them together.
-            shared.announce().await;
+            shared.seek_others(failures).await;
+            failures += 1;
         }
         let read = match is_registered {
-            true => shared.read_and_share_clock(timeout_ms).await,
+            true => shared.read_heartbeats(timeout_ms).await,
             false => shared.read_records(timeout_ms).await,
         };
         if let Err(error) = read {

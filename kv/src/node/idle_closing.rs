@@ -11,10 +11,11 @@ use clock::Timestamp;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use shortcuts::Shortcut;
 use tokio::time::{sleep, timeout};
 
 use super::Shared;
-use crate::message::{ClosedTimestamps, NodeAnswerKind, NodeRequestKind};
+use crate::message::{ClosedDelta, ClosedDeltaAnswer, ClosedTimestamps, NodeAnswerKind, NodeRequestKind};
 use crate::replica::{ClosedTimestamp, Proposer};
 use crate::store::Held;
 use crate::version::Feature;
@@ -30,6 +31,11 @@ const WRITES_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The most ranges that take over the lease of an absent node in one round.
 const TAKEOVERS_MAX: usize = 4;
+
+const DELTAS: Feature = Feature::v6("differences of closed timestamps");
+
+/// A shorter list is sent whole. A difference that does not fit costs a second round trip.
+const DELTA_RANGES_MIN: usize = 16;
 
 /// A promise that waits for a quorum.
 struct Unconfirmed {
@@ -57,9 +63,44 @@ pub(super) async fn run(shared: Arc<Shared>) {
 
 /// The promises at whose index this node's log ends.
 pub(super) fn confirm(shared: &Shared, mut asked: ClosedTimestamps) -> ClosedTimestamps {
-    let store = &shared.store;
-    asked.ranges.retain(|it| store.held(it.range_id).is_some_and(|held| store.is_at(&held.replica, it.index)));
+    asked.ranges.retain(|promise| is_at_index(shared, promise));
     asked
+}
+
+/// Confirms or learns the promises that another node has sent as a difference.
+pub(super) fn answer_delta(shared: &Shared, from: u64, delta: ClosedDelta) -> ClosedDeltaAnswer {
+    let is_question = delta.is_question;
+    let Some(ranges) = shared.closed_streams.decode(from, delta) else { return ClosedDeltaAnswer::default() };
+    if !is_question {
+        shared.learn_closed(ClosedTimestamps { ranges });
+        return ClosedDeltaAnswer { is_understood: true, unconfirmed: Vec::new() };
+    }
+
+    let unconfirmed = ranges.iter().filter(|promise| !is_at_index(shared, promise)).map(|promise| promise.range_id);
+    ClosedDeltaAnswer { is_understood: true, unconfirmed: unconfirmed.collect() }
+}
+
+fn is_at_index(shared: &Shared, promise: &ClosedTimestamp) -> bool {
+    let store = &shared.store;
+    store.held(promise.range_id).is_some_and(|held| store.is_at(&held.replica, promise.index))
+}
+
+fn takes_delta(shared: &Shared, list: &ClosedTimestamps) -> bool {
+    shared.registry.gates().active() >= DELTAS.since
+        && Shortcut::ClosedDeltas.is_taken_at(list.ranges.len(), DELTA_RANGES_MIN)
+}
+
+/// Sends a list as a difference, and then whole if need be. Returns the ranges that the node does not confirm.
+async fn send_delta(shared: &Shared, node: u64, is_question: bool, list: &ClosedTimestamps) -> Option<Vec<u64>> {
+    for is_whole in [false, true] {
+        let delta = shared.closed_streams.encode((node, is_question), &list.ranges, is_whole);
+        match shared.ask_node(node, NodeRequestKind::ClosedDelta(delta), INTERVAL).await {
+            Ok(NodeAnswerKind::ClosedDelta(answer)) if answer.is_understood => return Some(answer.unconfirmed),
+            Ok(_) => {}
+            Err(_) => break,
+        }
+    }
+    None
 }
 
 async fn close_all(shared: &Arc<Shared>, zones: &Zones) {
@@ -79,7 +120,11 @@ async fn close_all(shared: &Arc<Shared>, zones: &Zones) {
         let sender = shared.clone();
         shared.tasks.spawn("tell closed", async move {
             // The next round makes up for a lost message.
-            let _ = sender.ask_node(node, NodeRequestKind::PushClosed(closed), INTERVAL).await;
+            if takes_delta(&sender, &closed) {
+                send_delta(&sender, node, false, &closed).await;
+            } else {
+                let _ = sender.ask_node(node, NodeRequestKind::PushClosed(closed), INTERVAL).await;
+            }
         });
     }
 }
@@ -158,9 +203,16 @@ async fn ask_quorums(shared: &Shared, promises: Vec<(Held, ClosedTimestamp)>) {
     }
 }
 
-async fn ask(shared: &Shared, node: u64, asked: ClosedTimestamps) -> ClosedTimestamps {
+async fn ask(shared: &Shared, node: u64, mut asked: ClosedTimestamps) -> ClosedTimestamps {
     if node == shared.identity.node_id {
         return confirm(shared, asked);
+    }
+    if takes_delta(shared, &asked) {
+        let Some(unconfirmed) = send_delta(shared, node, true, &asked).await else {
+            return ClosedTimestamps::default();
+        };
+        asked.ranges.retain(|promise| unconfirmed.binary_search(&promise.range_id).is_err());
+        return asked;
     }
     match shared.ask_node(node, NodeRequestKind::ConfirmIdle(asked), INTERVAL).await {
         Ok(NodeAnswerKind::Closed(confirmed)) => confirmed,

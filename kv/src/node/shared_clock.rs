@@ -14,6 +14,8 @@
 
 use std::time::Duration;
 
+use clock::Timestamp;
+
 use super::{Node, Shared};
 use crate::api::KvError;
 use crate::clock_error::clock_error;
@@ -57,12 +59,18 @@ impl Shared {
     /// Reads what the nodes say of themselves, and goes by their having one clock, if they have. REQUIRES: this node's descriptor is
     /// written, so that a newcomer finds it.
     pub(super) async fn read_and_share_clock(&self, timeout_ms: u64) -> Result<(), KvError> {
-        let (begun, own) = (self.wall_now(), &self.descriptor.clock_identity);
+        let begun = self.wall_now();
         self.read_records(timeout_ms).await?;
+        self.share_clock(begun);
+        Ok(())
+    }
+
+    /// Skips commit wait for a while, if all descriptors that a read which began then has found name this node's clock.
+    pub(super) fn share_clock(&self, begun: Timestamp) {
+        let own = &self.descriptor.clock_identity;
         if !own.is_empty() && self.clock_identities().all(|other| other == *own) {
             self.hlc.share_until(begun.plus(SHARED_FOR).wall_ns);
         }
-        Ok(())
     }
 
     /// Those of all nodes that have not left for good.

@@ -13,6 +13,7 @@ mod garbage;
 mod hibernation;
 mod init;
 mod key_limits;
+mod large_clusters;
 mod leader_leases;
 mod leases;
 mod locks;

@@ -65,6 +65,7 @@ pub(super) fn best(look: &Look<'_>, candidates: Vec<&NodeView>, count: usize) ->
                 is_avoided(look, node),
                 misfit(look, node, &taken),
                 shared(node, &taken),
+                node.room,
                 // A non-voter becomes a voter without a snapshot.
                 look.range.descriptor.replica_on(node.node_id).is_none(),
                 load(look, node),
@@ -96,7 +97,7 @@ pub(super) fn stayers(look: &Look<'_>, count: usize) -> Vec<u64> {
         let taken: Vec<&NodeView> = stay.iter().filter_map(|id| look.view_of(*id)).collect();
         let score = |id: u64| {
             let of_node = |node: &NodeView| {
-                (misfit(look, node, &taken), shared(node, &taken), load(look, node), preference(look, node))
+                (misfit(look, node, &taken), shared(node, &taken), node.room, load(look, node), preference(look, node))
             };
             (look.is_dead(id), look.is_lost(id), look.view_of(id).map(of_node))
         };
@@ -129,7 +130,7 @@ pub(super) fn mover(look: &Look<'_>, to: &NodeView, is_there: bool) -> Option<u6
         // Nor does a leader leave then for what nodes carry: it knows its own load best, and so would the next.
         let stays = is_there && *id == look.range.leader;
         let is_for_copies = !stays && worth >= least && (is_there || copies.may_give(copies_on(from), copies_on(to)));
-        let is_better = place > (0, 0) || place == (0, 0) && (is_for_copies || is_for_lease);
+        let is_better = place > (0, 0, 0) || place == (0, 0, 0) && (is_for_copies || is_for_lease);
         // Of several that are as good to move, rather not the leader.
         let tie = (*id != look.range.leader, preference(look, from));
         is_better.then_some(((place, !stays), worth + lease, tie, *id))
@@ -144,7 +145,7 @@ pub(super) fn is_still_better(look: &Look<'_>, voter: u64, to: &NodeView) -> boo
     let neighbour = look.range.cold_neighbour.as_ref();
     let is_for_merge = neighbour.is_some_and(|left| left.descriptor.replica_on(to.node_id).is_some());
     gain(look, voter, to, true).is_some_and(|Gain { place, worth }| {
-        place > (0, 0) || (is_for_merge && place.0 == 0) || (place == (0, 0) && worth > -2.0 * LEASE_COST_MAX)
+        place > (0, 0, 0) || (is_for_merge && place.0 == 0) || (place == (0, 0, 0) && worth > -2.0 * LEASE_COST_MAX)
     })
 }
 
@@ -155,13 +156,14 @@ pub(super) fn fits_better(look: &Look<'_>, to: &NodeView) -> bool {
 
 /// Whether the voters would fit the zone no worse, and stand no closer, with this one on another node.
 pub(super) fn fits_as_well(look: &Look<'_>, voter: u64, to: u64) -> bool {
-    look.cluster.node(to).and_then(|to| gain(look, voter, to, false)).is_some_and(|gain| gain.place >= (0, 0))
+    look.cluster.node(to).and_then(|to| gain(look, voter, to, false)).is_some_and(|gain| gain.place >= (0, 0, 0))
 }
 
 /// What it would bring to have a voter's copy elsewhere.
 struct Gain {
-    /// By how much the voters would fit the zone better, and then how many tiers of locality fewer it would share with the others.
-    place: (isize, isize),
+    /// By how much the voters would fit the zone better, and then how many tiers of locality fewer it would share with the others,
+    /// and then whether the room on the disks speaks for it.
+    place: (isize, isize, isize),
     /// By how much more alike the nodes would carry.
     worth: f64,
 }
@@ -174,7 +176,8 @@ fn gain(look: &Look<'_>, voter: u64, to: &NodeView, is_there: bool) -> Option<Ga
     let on_to = if is_there { [counted[0] - moved[0], counted[1] - moved[1]] } else { counted };
     let apart = shared(from, &others).cast_signed() - shared(to, &others).cast_signed();
     let fit = misfit(look, from, &others).cast_signed() - misfit(look, to, &others).cast_signed();
-    Some(Gain { place: (fit, apart), worth: look.cluster.copies.worth(copies_on(from), on_to, moved) })
+    let room = from.room.gain(to.room, is_there);
+    Some(Gain { place: (fit, apart, room), worth: look.cluster.copies.worth(copies_on(from), on_to, moved) })
 }
 
 /// What a copy of the range adds to a node.

@@ -1,7 +1,7 @@
 //! How many copies there should be, and where.
 
 use super::shares::RECEIVED_MAX;
-use super::{Action, Decision, Look, NodeView, choose};
+use super::{Action, Decision, DiskRoom, Look, NodeView, choose};
 
 /// Copies that are missing, or too many.
 pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
@@ -82,7 +82,8 @@ pub(super) fn spread(look: &Look<'_>) -> Option<Decision> {
     let from = look.view_of(replaces)?;
     let words = |node: &NodeView| {
         let place = if node.locality.tiers.is_empty() { String::new() } else { format!(" ({})", node.locality) };
-        format!("n{}{place} has {} copies of {} MiB in all", node.node_id, node.replicas, node.bytes >> 20)
+        let room = if node.room == DiskRoom::Scarce { " on a nearly full disk" } else { "" };
+        format!("n{}{place} has {} copies of {} MiB in all{room}", node.node_id, node.replicas, node.bytes >> 20)
     };
     Some(Decision::new(Action::Move { node, replaces }, format!("{}, {}", words(from), words(to))))
 }

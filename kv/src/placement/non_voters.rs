@@ -2,7 +2,8 @@
 //!
 //! One moves by a step that adds and a step that drops. Where a voter is needed on its node, it becomes that voter without a snapshot.
 
-use super::{Action, Decision, Look, NodeHealth, NodeView, choose};
+use super::shares::RECEIVED_MAX;
+use super::{Action, Decision, DiskRoom, Look, NodeHealth, NodeView, choose};
 
 /// Non-voters that are missing, too many, or in the wrong place.
 pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
@@ -18,14 +19,16 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
     let is_free = |node: &&NodeView| {
         choose::takes_copies(node) && may_stay(look, node) && range.descriptor.replica_on(node.node_id).is_none()
     };
-    let best = |others: &[&NodeView]| {
-        let free = look.cluster.nodes().iter().filter(is_free);
-        free.min_by_key(|node| (cost(look, node, others), choose::load(look, node), choose::preference(look, node)))
+    let best = |others: &[&NodeView], suits: &dyn Fn(&NodeView) -> bool| {
+        let free = look.cluster.nodes().iter().filter(is_free).filter(|node| suits(node));
+        free.min_by_key(|node| {
+            (cost(look, node, others), node.room, choose::load(look, node), choose::preference(look, node))
+        })
     };
     let add = |node: &NodeView, reason: String| Some(Decision::new(Action::AddNonVoter { node: node.node_id }, reason));
     let drop = |id: u64, reason: &str| Some(Decision::new(Action::DropLearners { replicas: vec![id] }, reason));
     if kept.len() < range.non_voters
-        && let Some(node) = best(&all)
+        && let Some(node) = best(&all, &|_| true)
     {
         return add(node, format!("{} non-voters of {}", kept.len(), range.non_voters));
     }
@@ -38,14 +41,21 @@ pub(super) fn change(look: &Look<'_>) -> Option<Decision> {
     }
     if kept.len() > range.non_voters {
         let needed = |node: &NodeView| {
-            let (_, shared, is_apart) = cost(look, node, &without(node));
-            (lacking(look, &without(node)), std::cmp::Reverse((shared, is_apart)))
+            let (_, shared, is_scarce, is_apart) = cost(look, node, &without(node));
+            (lacking(look, &without(node)), std::cmp::Reverse((shared, is_scarce, is_apart)))
         };
         return drop(kept.iter().min_by_key(|(_, node)| needed(node))?.0, "more non-voters than the zone asks for");
     }
     kept.iter().find_map(|(_, from)| {
         let others = without(from);
-        let to = best(&others).filter(|to| cost(look, to, &others) < cost(look, from, &others))?;
+        let here = cost(look, from, &others);
+        let is_better = |to: &NodeView| {
+            let there = cost(look, to, &others);
+            let has_room = to.room == DiskRoom::Ample || to.room == from.room;
+            let is_paced = from.room != DiskRoom::Scarce || to.receiving < RECEIVED_MAX;
+            (there.0, there.1) < (here.0, here.1) || (there < here && has_room && is_paced)
+        };
+        let to = best(&others, &is_better)?;
         add(to, format!("the non-voter on n{} is better on n{}", from.node_id, to.node_id))
     })
 }
@@ -59,9 +69,9 @@ fn lacking(look: &Look<'_>, nodes: &[&NodeView]) -> usize {
 }
 
 /// What speaks against a non-voter on a node, the weightiest first: what the constraints lack even so, what it has in common with the
-/// other replicas, and that the neighbour to merge with has none there.
-fn cost(look: &Look<'_>, node: &NodeView, others: &[&NodeView]) -> (usize, usize, bool) {
+/// other replicas, a nearly full disk, and that the neighbour to merge with has none there.
+fn cost(look: &Look<'_>, node: &NodeView, others: &[&NodeView]) -> (usize, usize, bool, bool) {
     let mut of_neighbour = look.range.cold_neighbour.iter().flat_map(|left| left.descriptor.non_voters());
     let is_apart = of_neighbour.all(|replica| replica.node_id != node.node_id);
-    (lacking(look, &[others, &[node]].concat()), choose::shared(node, others), is_apart)
+    (lacking(look, &[others, &[node]].concat()), choose::shared(node, others), node.room == DiskRoom::Scarce, is_apart)
 }

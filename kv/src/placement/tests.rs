@@ -19,6 +19,7 @@ fn node(node_id: u64, health: NodeHealth, locality: &str) -> NodeView {
         leases: 0,
         requests: 0,
         disk_full,
+        room: DiskRoom::Ample,
         is_leaving,
     }
 }
@@ -464,4 +465,31 @@ fn sync_descriptor(view: &mut RangeView) {
         let is_voter = voters.contains(&replica.replica_id);
         replica.role = if is_voter { ReplicaRole::Voter } else { ReplicaRole::Learner }.into();
     }
+}
+
+#[test]
+fn replicas_leave_a_nearly_full_disk_and_avoid_a_filling_one() {
+    use DiskRoom::{Ample, Low, Scarce};
+    assert_eq!([49, 50, 74, 75].map(|free| DiskRoom::of(free, 1_000)), [Scarce, Low, Low, Ample]);
+    assert_eq!(DiskRoom::of(0, 0), Ample);
+
+    // The fourth node has the fewest replicas, and the fifth the most.
+    let nodes = |rooms: [DiskRoom; 5]| {
+        let loaded = live(&[1, 2, 3, 4, 5]).into_iter().zip([50, 60, 50, 10, 70]).zip(rooms);
+        Vec::from_iter(loaded.map(|((node, replicas), room)| NodeView { replicas, room, ..node }))
+    };
+    let whole = RangeView { openings: all_open(), zone: unbounded(), ..range(&[1, 2, 3], &[]) };
+    for (rooms, expected) in [
+        ([Ample; 5], Action::Move { node: 4, replaces: 2 }),
+        ([Scarce; 5], Action::Move { node: 4, replaces: 2 }),
+        ([Ample, Ample, Ample, Low, Ample], Action::Nothing),
+        ([Ample, Ample, Low, Low, Ample], Action::Move { node: 4, replaces: 3 }),
+        ([Ample, Ample, Scarce, Scarce, Ample], Action::Move { node: 5, replaces: 3 }),
+    ] {
+        assert_eq!(action(&whole, &nodes(rooms)), expected, "{rooms:?}");
+    }
+
+    let short = range(&[1, 2], &[]);
+    assert_eq!(action(&short, &nodes([Ample, Ample, Low, Scarce, Ample])), Action::Add { nodes: vec![5] });
+    assert_eq!(action(&short, &nodes([Scarce; 5])), Action::Add { nodes: vec![4] });
 }

@@ -45,6 +45,16 @@ fn node_rpcs() {
             catching_up: vec![U64],
         }
         ClosedTimestamp { range_id: U64, index: U64, timestamp: TIMESTAMP }
+        ClosedDelta {
+            is_question: true, is_whole: true, shared: vec![TIMESTAMP], changed: vec![ClosedEntry::default()],
+            removed: vec![U64], checksum: U64,
+        }
+        ClosedEntry { range_id: U64, index: U64, shared: U32, own: Some(TIMESTAMP) }
+        ClosedDeltaAnswer { is_understood: true, unconfirmed: vec![U64] }
+        LivenessSummary {
+            read_timestamp: TIMESTAMP, age_ms: U64, digest: U32, statuses: vec![NodeStatus::default()],
+            silent: vec![U64], heartbeat: TIMESTAMP, protected: TIMESTAMP,
+        }
     }
 
     let variants = golden::variants! { NodeRequestKind:
@@ -56,7 +66,8 @@ fn node_rpcs() {
         Drain(DrainRequest::default()), Explain(Explain::default()), PrepareMerge(RangeDescriptor::default()),
         ConfirmIdle(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
-        AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()),
+        AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()), SummarizeLiveness(TIMESTAMP),
+        ClosedDelta(ClosedDelta::default()),
     };
     golden.oneof(|kind| NodeRequest { kind }, variants);
 
@@ -66,6 +77,7 @@ fn node_rpcs() {
         RangeChecked(RangeChecked::default()), Check(CheckState::default()), Piece(Piece::default()),
         Nodes(NodeList::default()), MembershipSet(MembershipSet::default()), Drained(Drained::default()),
         Explained(Explained::default()), Peer(blob()), Closed(ClosedTimestamps::default()),
+        Liveness(LivenessSummary::default()), ClosedDelta(ClosedDeltaAnswer::default()),
     };
     golden.oneof(|kind| NodeAnswer { kind, ..Default::default() }, variants);
 }

@@ -25,6 +25,7 @@ fn system_values() {
         NodeStatus {
             node_id: U64, heartbeat: TIMESTAMP, free_bytes: U64, replicas: U64, leases: U64, disk_full: true,
             draining: true, receiving: U64, bytes: U64, requests: U64, protected: Some(TIMESTAMP), store_version: U32,
+            changed: Some(TIMESTAMP), capacity_bytes: U64,
         }
         NodeMembership { node_id: U64, membership: Membership::Decommissioning.into() }
         Locality { tiers: vec![Tier::default()] }

@@ -73,6 +73,12 @@ shortcuts! {
     /// A scan seeks with an iterator that an earlier scan of the same index has left.
     ReusedIterators = "reused-iterators",
 
+    // Periodic messages
+    /// A node of a large cluster gets a summary of the others' heartbeats, instead of reading them all.
+    LivenessSummaries = "liveness-summaries",
+    /// A long list of closed timestamps is sent as its difference from the last one.
+    ClosedDeltas = "closed-deltas",
+
     // The catalog cache
     /// A node reads only the objects that have changed since its version.
     CatalogChangeLog = "catalog-change-log",

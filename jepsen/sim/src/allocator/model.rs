@@ -285,6 +285,7 @@ impl Model {
                 leases: 0,
                 requests: 0,
                 disk_full: false,
+                room: kv::placement::DiskRoom::Ample,
                 is_leaving: false,
             }
         };
