@@ -97,6 +97,7 @@ impl Api {
 
     async fn cluster(&self, call: &Call<'_>) -> Result<Value, Error> {
         let nodes = self.run(call, queries::NODES).await?;
+        self.fetch_reports().await;
         Ok(json!({ "nodes": nodes.rows, "reports": self.monitor.reports() }))
     }
 
@@ -105,7 +106,12 @@ impl Api {
 
         let invalid = || Error::Invalid("field \"seconds\" must be a whole number".to_owned());
         let seconds = call.body["seconds"].as_u64().ok_or_else(invalid)?;
-        Ok(self.monitor.history(Duration::from_secs(seconds), call.body["region"].as_str()))
+        let end = self.fetch_reports().await;
+        Ok(self.monitor.history(Duration::from_secs(seconds), end, call.body["region"].as_str()))
+    }
+
+    async fn fetch_reports(&self) -> u64 {
+        self.monitor.fetch(|node_id, request| self.backend.fetch_reports(node_id, request)).await
     }
 
     async fn query(&self, call: &Call<'_>) -> Result<Value, Error> {

@@ -27,6 +27,9 @@ pub trait Backend: Send + Sync + 'static {
     /// # Errors
     /// [`Error::Unauthenticated`] if the identity could no longer log in; otherwise the statement's error.
     async fn query(&self, client: &Client, identity: &Identity, statement: &str) -> Result<QueryResult, Error>;
+
+    /// Passes a request to another node's [`Monitor::answer`](crate::Monitor::answer). `None` if no answer comes soon.
+    async fn fetch_reports(&self, node_id: u64, request: Vec<u8>) -> Option<Vec<u8>>;
 }
 
 /// The other end of an HTTP connection. The router expects it as axum's `ConnectInfo`.

@@ -1,16 +1,20 @@
 //! The state of all nodes, and the last hour of their traffic.
 //!
 //! ```text
-//!   this node's /metrics ─▶ scrape ─▶ report ─┬▶ sent to every other node
+//!   this node's /metrics ─▶ scrape ─▶ report ─┬▶ sent to two other nodes, which keep it for an hour
 //!                                             ▼
-//!                   other nodes' reports ─▶ newest report of each node, history of each region
+//!        reports that are sent or fetched ─▶ newest report of each node, history of each region
 //! ```
 //!
-//! Reports are pushed, so a node's past traffic stays visible after the node is lost. All nodes sample at multiples of
-//! [`REPORT_INTERVAL`] since the Unix epoch, so their rates can be added. A lost report is not sent again.
+//! A node's past traffic therefore stays visible after the node is lost. The other reports are fetched only while the console is
+//! in use, so an idle node's traffic does not grow with the cluster. All nodes sample at multiples of [`REPORT_INTERVAL`] since the
+//! Unix epoch, so their rates can be added. A lost report is not sent again.
 
+mod backlog;
+mod fetch;
 mod history;
 mod report;
+mod ring;
 mod scrape;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,8 +26,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::error::Error;
+use backlog::{Backlog, BacklogRequest, KeptTraffic};
 use history::History;
 use report::NodeReport;
+use ring::Ring;
 use scrape::Scrape;
 
 /// How often each node reports.
@@ -54,7 +60,11 @@ pub struct Sample {
 
 /// Collects the reports of all nodes.
 #[derive(Default)]
-pub struct Monitor(Mutex<State>);
+pub struct Monitor {
+    state: Mutex<State>,
+    /// Held during a fetch, and locked before the state.
+    progress: tokio::sync::Mutex<fetch::Progress>,
+}
 
 #[derive(Default)]
 struct State {
@@ -64,6 +74,9 @@ struct State {
     /// Each node's newest report, and when it arrived.
     newest: BTreeMap<u64, (NodeReport, Instant)>,
     history: History,
+    kept: KeptTraffic,
+    /// Empty while all nodes send their reports to all others.
+    ring: Ring,
 }
 
 impl Monitor {
@@ -72,7 +85,7 @@ impl Monitor {
         let scrape = Scrape::parse(&sample.metrics);
         let (status, reason) = sample.problem.unwrap_or_else(|| ("ok".to_owned(), String::new()));
 
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let report = NodeReport {
             node_id: sample.node_id,
             region: sample.region,
@@ -92,8 +105,33 @@ impl Monitor {
         let message = report.encode_to_vec();
         state.local_node = sample.node_id;
         state.history.trim(sample.unix_seconds);
+        state.kept.trim(sample.unix_seconds);
         state.add(report);
         message
+    }
+
+    /// Takes note of all nodes' regions, and returns the nodes to which this one sends its reports. REQUIRES: all nodes
+    /// [answer](Monitor::answer) requests.
+    pub fn recipients(&self, regions: &BTreeMap<u64, String>) -> Vec<u64> {
+        let mut state = self.state.lock();
+        state.ring = Ring::new(regions);
+        state.ring.keepers_of(state.local_node)
+    }
+
+    /// Answers another node's request for reports.
+    ///
+    /// # Errors
+    /// When it cannot be decoded.
+    pub fn answer(&self, request: &[u8]) -> Result<Vec<u8>, Error> {
+        let request = BacklogRequest::decode(request).map_err(|error| Error::Invalid(error.to_string()))?;
+        let state = self.state.lock();
+        let newest = state.newest.get(&request.node_id);
+        let backlog = Backlog {
+            newest: newest.map(|(report, _)| report.clone()),
+            age_ms: newest.map_or(0, |(_, arrived)| arrived.elapsed().as_millis() as u64),
+            traffic: state.kept.select(request),
+        };
+        Ok(backlog.encode_to_vec())
     }
 
     /// Records another node's report.
@@ -102,12 +140,12 @@ impl Monitor {
     /// When it cannot be decoded.
     pub fn receive(&self, message: &[u8]) -> Result<(), Error> {
         let report = NodeReport::decode(message).map_err(|error| Error::Invalid(error.to_string()))?;
-        self.0.lock().add(report);
+        self.state.lock().add(report);
         Ok(())
     }
 
     pub(crate) fn reports(&self) -> Value {
-        let state = self.0.lock();
+        let state = self.state.lock();
         let describe = |(report, arrived): &(NodeReport, Instant)| {
             json!({
                 "node_id": report.node_id,
@@ -124,27 +162,45 @@ impl Monitor {
         state.newest.values().map(describe).collect()
     }
 
-    /// The traffic of one region or of all, over the most recent period of this length.
-    pub(crate) fn history(&self, period: Duration, region: Option<&str>) -> Value {
-        let state = self.0.lock();
-        let step = REPORT_INTERVAL.as_secs();
-        let end = match state.newest.get(&state.local_node) {
-            Some((own, taken)) if taken.elapsed() < SETTLING_TIME => own.unix_seconds.saturating_sub(step),
-            Some((own, _)) => own.unix_seconds,
-            None => 0,
-        };
-
+    /// The traffic of one region or of all, over a period that ends at this Unix time.
+    pub(crate) fn history(&self, period: Duration, end: u64, region: Option<&str>) -> Value {
         let start = end.saturating_sub(period.as_secs());
-        json!({ "start": start, "end": end, "step": step, "points": state.history.points(start..=end, region) })
+        let points = self.state.lock().history.points(start..=end, region);
+        json!({ "start": start, "end": end, "step": REPORT_INTERVAL.as_secs(), "points": points })
     }
 }
 
 impl State {
+    /// The newest Unix time for which all nodes should have reported.
+    fn settled_seconds(&self) -> u64 {
+        match self.newest.get(&self.local_node) {
+            Some((own, taken)) if taken.elapsed() < SETTLING_TIME => {
+                own.unix_seconds.saturating_sub(REPORT_INTERVAL.as_secs())
+            }
+            Some((own, _)) => own.unix_seconds,
+            None => 0,
+        }
+    }
+
     fn add(&mut self, report: NodeReport) {
         if let Some(traffic) = &report.traffic {
             self.history.add(report.unix_seconds, report.node_id, &report.region, traffic);
         }
+        self.kept.add(&report);
         self.newest.insert(report.node_id, (report, Instant::now()));
+    }
+
+    fn add_backlog(&mut self, backlog: Backlog) {
+        let Some(report) = backlog.newest else { return };
+        for (unix_seconds, traffic) in &backlog.traffic {
+            self.history.add(*unix_seconds, report.node_id, &report.region, traffic);
+        }
+
+        let arrived = Instant::now().checked_sub(Duration::from_millis(backlog.age_ms));
+        let known = self.newest.get(&report.node_id).map(|(_, arrived)| *arrived);
+        if let Some(arrived) = arrived.filter(|arrived| Some(*arrived) > known) {
+            self.newest.insert(report.node_id, (report, arrived));
+        }
     }
 }
 

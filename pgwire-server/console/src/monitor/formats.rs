@@ -2,6 +2,7 @@
 
 use golden::samples::*;
 
+use super::backlog::{Backlog, BacklogRequest};
 use super::report::{NodeReport, TrafficRates};
 
 #[test]
@@ -15,5 +16,7 @@ fn reports() {
             traffic: Some(TrafficRates::default()),
         }
         TrafficRates { latency: [(U64, 0.5)].into(), errors: [(text(), 0.5)].into() }
+        BacklogRequest { node_id: U64, after_seconds: U64 }
+        Backlog { newest: Some(NodeReport::default()), age_ms: U64, traffic: [(U64, TrafficRates::default())].into() }
     }
 }

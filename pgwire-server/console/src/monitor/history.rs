@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::report::TrafficRates;
 
-const RETENTION_SECONDS: u64 = 3600;
+pub(super) const RETENTION_SECONDS: u64 = 3600;
 
 /// Points by Unix time.
 #[derive(Default)]

@@ -23,7 +23,8 @@ fn sample(node_id: u64, unix_seconds: u64, fast: u32, slow: u32) -> Sample {
 }
 
 fn points(monitor: &Monitor, region: Option<&str>) -> Value {
-    monitor.history(Duration::MAX, region)["points"].take()
+    let end = monitor.state.lock().settled_seconds();
+    monitor.history(Duration::MAX, end, region)["points"].take()
 }
 
 #[tokio::test(start_paused = true)]
@@ -62,4 +63,44 @@ async fn old_traffic_is_forgotten() {
     assert!(points[0]["p99"].is_null(), "an idle node has no latency");
     assert_eq!(monitor.reports()[0]["increases"], json!({}));
     assert!(monitor.receive(b"\xff").is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_console_fetches_what_it_is_not_sent_even_of_a_lost_region() {
+    let regions = BTreeMap::from_iter((0..9).map(|node| (node, format!("r{}", node / 3))));
+    let monitors = Vec::from_iter(regions.keys().map(|_| Monitor::default()));
+    let report_all = async |step: u32, nodes: std::ops::Range<u64>| {
+        advance(REPORT_INTERVAL - SETTLING_TIME).await;
+        for node in nodes {
+            let sample = Sample { region: regions[&node].clone(), ..sample(node, 5 * u64::from(step), 5 * step, 0) };
+            let report = monitors[node as usize].record(sample);
+            let recipients = monitors[node as usize].recipients(&regions);
+            assert!(recipients.len() == 2 && recipients.iter().all(|other| regions[other] != regions[&node]));
+            recipients.iter().for_each(|other| monitors[*other as usize].receive(&report).unwrap());
+        }
+        advance(SETTLING_TIME).await;
+    };
+    let calls = std::cell::Cell::new(0);
+    let call = |node: u64, request: Vec<u8>| {
+        calls.set(calls.get() + 1);
+        std::future::ready((node < 6).then(|| monitors[node as usize].answer(&request).unwrap()))
+    };
+
+    report_all(1, 0..9).await;
+    report_all(2, 0..9).await;
+    report_all(3, 0..6).await;
+    assert_eq!(monitors[0].fetch(call).await, 15);
+    let first_calls = calls.get();
+    monitors[0].fetch(call).await;
+    assert_eq!(calls.get(), first_calls, "once an interval");
+
+    report_all(4, 0..6).await;
+    monitors[0].fetch(call).await;
+    let statements =
+        Vec::from_iter(points(&monitors[0], None).as_array().unwrap().iter().map(|it| it["statements"].clone()));
+    let (all, two) = (json!({ "r0": 3.0, "r1": 3.0, "r2": 3.0 }), json!({ "r0": 3.0, "r1": 3.0 }));
+    assert_eq!(statements, [all, two.clone(), two]);
+
+    let ages = Vec::from_iter(monitors[0].reports().as_array().unwrap().iter().map(|it| it["age"].as_f64().unwrap()));
+    assert_eq!(ages, [1.0, 1.0, 1.0, 1.0, 1.0, 1.0, 11.0, 11.0, 11.0]);
 }

@@ -142,6 +142,10 @@ impl ConsoleBackend {
 
 #[async_methods]
 impl Backend for ConsoleBackend {
+    async fn fetch_reports(&self, node_id: u64, request: Vec<u8>) -> Option<Vec<u8>> {
+        super::reports::fetch(&self.node().ok()?.sql, node_id, request).await
+    }
+
     fn default_user(&self, client: &Client) -> Result<Option<String>, Error> {
         let node = self.node()?;
         let user = client.certified_user.as_deref().unwrap_or(BOOTSTRAP_NAME);

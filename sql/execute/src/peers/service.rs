@@ -39,6 +39,8 @@ pub enum Service {
     Console,
     /// Reports the largest backlog of a listener. Nodes of cluster version 5 refuse this.
     NotificationUsage,
+    /// Answers with the console reports that a node keeps. Nodes of cluster version 5 refuse this.
+    ConsoleBacklog,
 }
 
 impl Service {
@@ -54,6 +56,7 @@ impl Service {
             Service::Flow(FlowId(id)) => [&[2], &id[..], request].concat(),
             Service::Console => [&[9], request].concat(),
             Service::NotificationUsage => [&[21], request].concat(),
+            Service::ConsoleBacklog => [&[22], request].concat(),
         }
         .into()
     }
@@ -71,6 +74,7 @@ impl Service {
             (2, rest) => rest.split_first_chunk().map(|(id, request)| (Service::Flow(FlowId(*id)), request))?,
             (9, request) => (Service::Console, request),
             (21, request) => (Service::NotificationUsage, request),
+            (22, request) => (Service::ConsoleBacklog, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -136,7 +140,7 @@ impl Peers {
             Service::FlowSetup | Service::Statistics | Service::NotificationUsage => "it runs no queries yet",
             Service::Diagnostics => "it is still starting",
             Service::Flow(_) => "its flow has ended",
-            Service::Console => "its console has not started",
+            Service::Console | Service::ConsoleBacklog => "its console has not started",
         };
         handler.ok_or(absence)?(request).await
     }
