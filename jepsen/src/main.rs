@@ -66,6 +66,8 @@ enum Command {
     Upgrade(upgrade::UpgradeArguments),
     /// Let the product decide where replicas and leases go in a large cluster of numbers, from several starts, and plot what comes of it.
     Allocator(AllocatorArguments),
+    /// Run TPC-C on clusters of several sizes, and count the work for each transaction and the busiest node's share.
+    Scale(jepsen_sim::scale::ScaleArguments),
     /// Put closed-loop load on a fresh cluster, and on PostgreSQL where one is installed, side by side.
     Bench(jepsen_bench::BenchArguments),
     /// Offer a fresh cluster a multiple of its capacity in an open loop, and report goodput, latency and lost leases.
@@ -115,8 +117,10 @@ struct CheckArguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    if let Command::Sim(arguments) = arguments.command {
-        return jepsen_sim::command::run(&arguments);
+    match &arguments.command {
+        Command::Sim(arguments) => return jepsen_sim::command::run(arguments),
+        Command::Scale(arguments) => return jepsen_sim::scale::run(arguments),
+        _ => {}
     }
     pgwire_server::logging::start(pgwire_server::logging::LogFormat::Text, "warn,jepsen=info");
     // Each client of a check with many is a file.
@@ -148,7 +152,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Cluster(arguments) => run_cluster(arguments).await,
         Command::Run(arguments) => run::run(&arguments).await,
         Command::Matrix(arguments) => matrix::run(&arguments).await,
-        Command::Sim(_) => bail!("simulation runs by itself"),
+        Command::Sim(_) | Command::Scale(_) => bail!("simulation runs by itself"),
         Command::Mutants(arguments) => jepsen_sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => jepsen_suite::run(&arguments).await,
         Command::Corpus(arguments) => jepsen_suite::corpus::run_files(&arguments).await,

@@ -174,7 +174,9 @@ impl SimCluster {
             reads_followers: Arc::default(),
         };
         let cluster = SimCluster { shared: Arc::new(shared) };
-        cluster.begin_sampling();
+        if cluster.shared.settings.samples_stores {
+            cluster.begin_sampling();
+        }
         for _ in 0..nodes {
             cluster.add_slot();
         }
@@ -513,6 +515,11 @@ impl SimCluster {
     /// The monitor over the run.
     pub fn monitor(&self) -> &Monitor {
         &self.shared.monitor
+    }
+
+    /// Shows all messages to an observer instead of the monitor.
+    pub(crate) fn replace_observer(&self, observer: raft_groups::network::Observer) {
+        self.shared.network.observe(observer);
     }
 
     /// How many messages have arrived.

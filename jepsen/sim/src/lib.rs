@@ -34,6 +34,7 @@ mod node;
 pub mod parallel_runner;
 pub mod plan;
 pub mod run;
+pub mod scale;
 pub mod scenario;
 mod session;
 mod settings;

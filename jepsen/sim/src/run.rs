@@ -111,17 +111,22 @@ pub struct Outcome {
 /// How long clients go on without faults where nothing was acknowledged amid them.
 const CALM: Duration = Duration::from_secs(5);
 
+/// A runtime of one thread in virtual time, whose choices follow from the seed.
+pub(crate) fn simulated_runtime(seed: u64) -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_be_bytes()))
+        .build()
+}
+
 /// Runs a seed in a runtime of its own, in virtual time.
 ///
 /// # Errors
 /// When there is no runtime to be had.
 pub fn run_seed(options: &RunOptions, timeline: Option<Timeline>) -> std::io::Result<Outcome> {
     pgwire_server::mutants::check_selected();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .rng_seed(tokio::runtime::RngSeed::from_bytes(&options.seed.to_be_bytes()))
-        .build()?;
+    let runtime = simulated_runtime(options.seed)?;
     let monitor = Monitor::new(timeline);
     let begin = Instant::now();
     let ran = monitor::audited(&monitor, &options.log, || {

@@ -41,6 +41,8 @@ pub struct SimSettings {
     pub upgrades: bool,
     /// Whether the workload builds indexes online.
     pub has_backfills: bool,
+    /// Whether the monitor looks at all stores a few times a second.
+    pub samples_stores: bool,
 }
 
 impl Default for SimSettings {
@@ -63,6 +65,7 @@ impl Default for SimSettings {
             far: None,
             upgrades: false,
             has_backfills: false,
+            samples_stores: true,
         }
     }
 }

@@ -23,7 +23,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("jepsen-workloads", &[]),
     ("jepsen-harness", &["topology", "jepsen-workloads"]),
     ("jepsen-suite", &["topology", "jepsen-workloads", "jepsen-harness"]),
-    ("jepsen-bench", &["topology", "jepsen-harness"]),
+    ("jepsen-bench", &["topology", "jepsen-workloads", "jepsen-harness"]),
     ("golden", &[]),
     ("raft-groups", &[]),
     ("kv-types", &[]),

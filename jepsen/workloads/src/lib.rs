@@ -14,4 +14,5 @@ pub mod client;
 pub mod history;
 pub mod report;
 pub mod shapes;
+pub mod tpcc;
 pub mod workload;

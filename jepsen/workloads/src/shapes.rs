@@ -20,7 +20,7 @@ pub fn rule(class: &str, left: f64, right: f64, y: f64) -> Line {
 }
 
 /// A rectangle, given its top left corner.
-pub(crate) fn rectangle(class: &str, (x, y): (f64, f64), width: f64, height: f64) -> Rectangle {
+pub fn rectangle(class: &str, (x, y): (f64, f64), width: f64, height: f64) -> Rectangle {
     let placed = Rectangle::new().set("class", class).set("x", rounded(x)).set("y", rounded(y));
     placed.set("width", rounded(width)).set("height", rounded(height))
 }
