@@ -255,7 +255,11 @@ pub struct Joined {
 
 /// See [`NodeRequestKind::Discover`].
 #[derive(Clone, Copy, PartialEq, Message)]
-pub struct Discover {}
+pub struct Discover {
+    /// Omit the nodes and the settings from the answer. Earlier releases ignore this.
+    #[prost(bool, tag = "1")]
+    pub only_first_range: bool,
+}
 
 /// What a node knows of the cluster.
 #[derive(Clone, PartialEq, Message)]

@@ -53,6 +53,9 @@ impl Handler for KvHandler {
             NodeRequestKind::Join(join) => node.let_in(join).await.map_or_else(failed, NodeAnswerKind::Joined),
             NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
             NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
+            NodeRequestKind::Discover(asked) if asked.only_first_range => {
+                NodeAnswerKind::Known(Known { first_range: node.router.first_range(), ..Known::default() })
+            }
             NodeRequestKind::Discover(_) => NodeAnswerKind::Known(node.known()),
             NodeRequestKind::Announce(announce) => {
                 node.meet(&announce.node).await;

@@ -239,7 +239,7 @@ impl Upgrade<'_> {
     }
 
     async fn probe(self, id: u64) -> Result<Vec<NodeDescriptor>, UpgradeError> {
-        match self.0.ask_node(id, NodeRequestKind::Discover(Discover {}), PROBE_TIMEOUT).await {
+        match self.0.ask_node(id, NodeRequestKind::Discover(Discover::default()), PROBE_TIMEOUT).await {
             Ok(NodeAnswerKind::Known(known)) => Ok(known.nodes),
             _ => Err(UpgradeError::Blocked(format!("node {id} does not answer (restart or decommission it)"))),
         }

@@ -401,7 +401,7 @@ impl Router {
             .into_iter()
             .filter(|node| *node != own && !self.registry.regions.is_lost(*node))
             .collect();
-        let ask = NodeRequest::encode_kind(NodeRequestKind::Discover(Discover {}));
+        let ask = NodeRequest::encode_kind(NodeRequestKind::Discover(Discover { only_first_range: true }));
         let timeout = state.remaining().min(Duration::from_secs(1));
         let calls = nodes.into_iter().map(|node| self.discover_from(node, ask.clone(), timeout));
         futures::future::join_all(calls).await;

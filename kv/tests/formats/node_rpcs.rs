@@ -50,6 +50,7 @@ fn node_rpcs() {
             removed: vec![U64], checksum: U64,
         }
         ClosedEntry { range_id: U64, index: U64, shared: U32, own: Some(TIMESTAMP) }
+        Discover { only_first_range: true }
         ClosedDeltaAnswer { is_understood: true, unconfirmed: vec![U64] }
         LivenessSummary {
             read_timestamp: TIMESTAMP, age_ms: U64, digest: U32, statuses: vec![NodeStatus::default()],
@@ -58,7 +59,7 @@ fn node_rpcs() {
     }
 
     let variants = golden::variants! { NodeRequestKind:
-        Batch(BatchRequest::default()), Ping(Ping {}), Join(Join::default()), Discover(Discover {}),
+        Batch(BatchRequest::default()), Ping(Ping {}), Join(Join::default()), Discover(Discover::default()),
         Announce(Announce::default()), Removed(Removed::default()), Measure(Measure::default()), Init(Ping {}),
         ReadClock(Ping {}), CheckRange(CheckRange::default()), AskCheck(AskCheck::default()),
         ReadChecked(ReadChecked::default()), ListNodes(Ping {}), ReadZones(Ping {}),
