@@ -186,12 +186,12 @@ fn evaluate_moving(input: &Input<'_>, committed: &BTreeMap<Bytes, Commit>) -> Re
             Err(other) => return Err(other),
         }
     }
-    let conflict = error_detail::Conflict { key: Bytes::new(), actual: at.write, other: None };
+    let conflict = error_detail::Conflict { key: Bytes::new(), actual: at.write, other: None, waited_micros: 0 };
     Err(Refusal::Error(KvError::WriteTooOld(conflict)))
 }
 
 fn later_error(key: Bytes, actual: Timestamp, cause: LaterCause) -> KvError {
-    let conflict = error_detail::Conflict { key, actual, other: None };
+    let conflict = error_detail::Conflict { key, actual, other: None, waited_micros: 0 };
     match cause {
         LaterCause::Read => KvError::CommitPushed(conflict),
         LaterCause::Version => KvError::WriteTooOld(conflict),
@@ -369,7 +369,8 @@ impl<'a> Evaluation<'a> {
         }
         // A backfill relies on the tombstones above its timestamp.
         if snapshot < threshold && (self.input.batch.header.backfill || self.input.batch.requests.iter().any(reads)) {
-            let conflict = error_detail::Conflict { key: Bytes::new(), actual: threshold, other: None };
+            let conflict =
+                error_detail::Conflict { key: Bytes::new(), actual: threshold, other: None, waited_micros: 0 };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
         Ok(())

@@ -39,6 +39,7 @@ mod lease;
 mod load;
 mod load_split;
 mod local;
+mod lock_wait;
 mod log_progress;
 mod merge;
 mod newest_write;

@@ -26,6 +26,7 @@ mod events;
 mod failure;
 mod follower_reads;
 mod hibernation;
+mod hot_keys;
 mod lifecycle;
 mod local;
 mod log;
@@ -47,6 +48,7 @@ use raft_groups::MultiRaft;
 use tokio::sync::{Notify, mpsc};
 
 pub use disk::DiskGuard;
+pub use hot_keys::HotKey;
 pub use lifecycle::StoreError;
 pub(crate) use local::{Condemned, RECOVERING_KEY, range_ids};
 pub use local::{FORMAT_VERSION, Fencings, Hints, StoreIdentity};
@@ -117,6 +119,7 @@ pub struct Store {
     split_locks: split_locks::SplitLocks,
     follower_reads: follower_reads::FollowerReads,
     counts: Mutex<RequestCounts>,
+    key_sampler: hot_keys::KeySampler,
     /// Where what is cleared is cleared.
     cleanups: Tasks,
     /// Why the store cannot go on, once it cannot.
@@ -223,6 +226,11 @@ impl Store {
         self.held.read().values().map(|held| u64::try_from(held.replica.stats().total_bytes()).unwrap_or(0)).sum()
     }
 
+    /// The keys that have lately taken most of the replicas' requests and lock waits.
+    pub(crate) fn hot_keys(&self) -> Vec<HotKey> {
+        self.key_sampler.hot_keys()
+    }
+
     /// The limits that the replicas' consistency checks share.
     pub(crate) fn check_limits(&self) -> &CheckLimits {
         &self.limits
@@ -296,6 +304,7 @@ impl Store {
             Some(held) if held.is_initialized() => {
                 held.log.set_used(true);
                 held.replica.count_requests(from, batch);
+                self.key_sampler.note_batch(batch);
                 match admit::delay_of(self, from, batch) {
                     None => held.replica.serve(batch).await,
                     Some(delay) => Box::pin(admit::serve(self, &held, batch, delay)).await,

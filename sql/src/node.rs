@@ -98,6 +98,11 @@ impl SqlNode {
         self.shared.resources.reload_requests.notified().await;
     }
 
+    /// The newest catalog that this node knows.
+    pub fn catalog(&self) -> Arc<sql_catalog::Catalog> {
+        self.shared.catalog()
+    }
+
     /// Cancels whatever the sessions of this node run.
     pub fn cancel_all(&self) {
         self.shared.sessions.all().iter().for_each(|session| session.cancel());

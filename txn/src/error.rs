@@ -123,12 +123,13 @@ impl Conflict {
 
     fn deadlock(cycle: Vec<error_detail::Wait>) -> Self {
         let (key, other) = cycle.first().map(|own| (own.key.clone(), own.blocker)).unzip();
-        let detail = error_detail::Conflict { key: key.unwrap_or_default(), actual: Timestamp::MIN, other };
+        let detail =
+            error_detail::Conflict { key: key.unwrap_or_default(), actual: Timestamp::MIN, other, waited_micros: 0 };
         Conflict { cycle, ..Conflict::new(RetryReason::Deadlock, detail) }
     }
 
     pub(crate) fn pushed(to: Timestamp) -> Self {
-        let detail = error_detail::Conflict { key: Bytes::new(), actual: to, other: None };
+        let detail = error_detail::Conflict { key: Bytes::new(), actual: to, other: None, waited_micros: 0 };
         Conflict::new(RetryReason::CommitPushed, detail)
     }
 

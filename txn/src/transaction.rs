@@ -47,19 +47,19 @@ mod refresh;
 mod rivals;
 mod rollback;
 mod savepoint;
+mod send;
 mod trace;
 mod write;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clock::Timestamp;
 use kv_types::api::{
-    BatchHeader, BatchResponse, Cost, Isolation, KvError, LockStrength, RegionTrace, Request, Span, TxnId, TxnMeta,
-    WorkClass,
+    BatchHeader, BatchResponse, Cost, Isolation, LockStrength, RegionTrace, Span, TxnId, TxnMeta, WorkClass,
 };
 use parking_lot::Mutex;
 
@@ -345,37 +345,6 @@ impl Transaction {
         self.state.lock().ranges.clone()
     }
 
-    /// How many requests it has waited for one after the other. Those that are under way together count as one; heartbeats, and
-    /// batches of a bulk load, as none.
-    pub fn rounds(&self) -> u32 {
-        self.rounds.load(Ordering::Relaxed)
-    }
-
-    /// What those requests have cost.
-    pub fn cost(&self) -> Cost {
-        *self.cost.lock()
-    }
-
-    fn send(
-        &self,
-        mut header: BatchHeader,
-        requests: Vec<Request>,
-    ) -> impl Future<Output = Result<BatchResponse, KvError>> {
-        header.no_wait |= self.is_concurrent();
-        // Outside of the future, which would else hold the header twice, and have each of its callers copy that.
-        let sent = self.traced(self.gateway.send(header, requests));
-        async move {
-            let root = self.root();
-            let payer = root.as_deref().unwrap_or(self);
-            let (round, begun) = (payer.rounds().saturating_add(1), payer.cost());
-            let abandoned = Abandoned(self);
-            let answer = sent.await;
-            std::mem::forget(abandoned);
-            payer.rounds.fetch_max(round, Ordering::Relaxed);
-            answer.inspect(|response| payer.cost.lock().add(begun, response.cost))
-        }
-    }
-
     /// Ends the search of bounded staleness: from here on, what the nearest replica cannot serve is read at the leaseholder.
     ///
     /// # Errors
@@ -583,16 +552,5 @@ impl std::fmt::Debug for Transaction {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let state = self.state.lock();
         f.debug_struct("Transaction").field("meta", &state.meta).field("phase", &state.phase).finish_non_exhaustive()
-    }
-}
-
-/// Dropped with a request whose answer nobody waits for any more. If that asks for a lock, it may get it after the rollback has released
-/// all: so the rollback writes a record, which tells the next in line at once that the holder is gone.
-struct Abandoned<'t>(&'t Transaction);
-
-impl Drop for Abandoned<'_> {
-    fn drop(&mut self) {
-        let mut state = self.0.state.lock();
-        state.has_record |= state.lock_requests_open > 0 && !state.locks.is_empty();
     }
 }

@@ -44,7 +44,12 @@ pub(crate) fn find_outcome(batch: &BatchRequest, reader: &dyn Reader) -> Result<
     let record = TxnRecordStore::load(reader, &txn.anchor, txn.id)?;
     Ok(record.filter(|record| record.status() == TxnStatus::Committed).map(|record| {
         let actual = record.write_timestamp;
-        KvError::AlreadyCommitted(error_detail::Conflict { key: txn.anchor.clone(), actual, other: None })
+        KvError::AlreadyCommitted(error_detail::Conflict {
+            key: txn.anchor.clone(),
+            actual,
+            other: None,
+            waited_micros: 0,
+        })
     }))
 }
 
@@ -61,7 +66,8 @@ impl Evaluation<'_> {
             }
             (Some(TxnStatus::Committed), _) => {
                 let actual = self.record.as_ref().map_or(Timestamp::MIN, |record| record.write_timestamp);
-                let conflict = error_detail::Conflict { key: txn.anchor.clone(), actual, other: None };
+                let conflict =
+                    error_detail::Conflict { key: txn.anchor.clone(), actual, other: None, waited_micros: 0 };
                 Err(Refusal::Error(KvError::AlreadyCommitted(conflict)))
             }
             // A commit whose answer was lost may have come before.
@@ -111,7 +117,12 @@ impl Evaluation<'_> {
             return Ok(super::prepared::acknowledge(record));
         }
         if end.commit && (is_unrefreshed || is_late) {
-            let conflict = error_detail::Conflict { key: txn.anchor.clone(), actual: commit_timestamp, other: None };
+            let conflict = error_detail::Conflict {
+                key: txn.anchor.clone(),
+                actual: commit_timestamp,
+                other: None,
+                waited_micros: 0,
+            };
             return Err(Refusal::Error(KvError::CommitPushed(conflict)));
         }
         if end.prepare.is_some() {

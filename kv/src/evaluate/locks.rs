@@ -80,7 +80,7 @@ impl Evaluation<'_> {
         if let Some(after) = lock.skip_if_written_after
             && let Some(actual) = self.changed_after(key, after, lock.strength())?
         {
-            let conflict = error_detail::Conflict { key: key.clone(), actual, other: None };
+            let conflict = error_detail::Conflict { key: key.clone(), actual, other: None, waited_micros: 0 };
             return Err(KvError::LockUnavailable(conflict).into());
         }
         self.grant(key, Holding { replicated: lock.strength(), ..Holding::default() })?;
@@ -130,7 +130,7 @@ impl Evaluation<'_> {
         // Above it, not at it: what is read under a lock is mostly written next.
         let actual = newest.next();
         if self.out.too_old.as_ref().is_none_or(|known| known.actual < actual) {
-            self.out.too_old = Some(error_detail::Conflict { key: key.clone(), actual, other: None });
+            self.out.too_old = Some(error_detail::Conflict { key: key.clone(), actual, other: None, waited_micros: 0 });
         }
         Ok(true)
     }
@@ -159,7 +159,13 @@ impl Evaluation<'_> {
         {
             return Ok(());
         }
-        Err(KvError::LockLost(error_detail::Conflict { key: key.clone(), actual: Timestamp::MIN, other: None }).into())
+        Err(KvError::LockLost(error_detail::Conflict {
+            key: key.clone(),
+            actual: Timestamp::MIN,
+            other: None,
+            waited_micros: 0,
+        })
+        .into())
     }
 
     /// The newest version above a snapshot that such a lock would have kept away.

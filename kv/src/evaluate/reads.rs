@@ -115,7 +115,12 @@ impl Evaluation<'_> {
 
     pub(super) fn export(&mut self, scan: &Scan, export: Export) -> Result<ResponseKind, Refusal> {
         if export.since < self.input.gc_threshold {
-            let conflict = error_detail::Conflict { key: Bytes::new(), actual: self.input.gc_threshold, other: None };
+            let conflict = error_detail::Conflict {
+                key: Bytes::new(),
+                actual: self.input.gc_threshold,
+                other: None,
+                waited_micros: 0,
+            };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
 
@@ -167,7 +172,7 @@ impl Evaluation<'_> {
         let (start, end) = keys::bounds(&refresh.span);
         if refresh.from < self.input.gc_threshold && !mutation::is(Mutant::ThresholdUnchecked) {
             let actual = self.input.gc_threshold;
-            let conflict = error_detail::Conflict { key: start, actual, other: None };
+            let conflict = error_detail::Conflict { key: start, actual, other: None, waited_micros: 0 };
             return Err(Refusal::Error(KvError::BelowGcThreshold(conflict)));
         }
         let changes = if refresh.only_deletions { Changes::Deletions } else { Changes::Any };
@@ -182,7 +187,7 @@ impl Evaluation<'_> {
                 Ok(())
             }
             RefreshOutcome::Changed { key, timestamp } => {
-                let conflict = error_detail::Conflict { key, actual: timestamp, other: None };
+                let conflict = error_detail::Conflict { key, actual: timestamp, other: None, waited_micros: 0 };
                 Err(Refusal::Error(KvError::RefreshFailed(conflict)))
             }
             RefreshOutcome::Blocked(intents) => Err(Refusal::Intents(intents)),

@@ -45,7 +45,13 @@ impl Evaluation<'_> {
         self.check_lock_held(&put.key, LockStrength::of_write(false), put.locked_at)?;
         match self.write(&put.key, Some(put.value.clone()), put.sequence, put.read_at)? {
             Some(actual) if put.expects_absent && !mutation::is(Mutant::ConditionUnchecked) => {
-                Err(KvError::KeyExists(error_detail::Conflict { key: put.key.clone(), actual, other: None }).into())
+                Err(KvError::KeyExists(error_detail::Conflict {
+                    key: put.key.clone(),
+                    actual,
+                    other: None,
+                    waited_micros: 0,
+                })
+                .into())
             }
             _ => Ok(()),
         }
@@ -68,7 +74,7 @@ impl Evaluation<'_> {
 
     /// The first committer wins. Below the threshold a deletion may have left no trace.
     fn check_unwritten_since(&self, key: &Bytes, read_at: Timestamp) -> Result<(), Refusal> {
-        let conflict = |actual| error_detail::Conflict { key: key.clone(), actual, other: None };
+        let conflict = |actual| error_detail::Conflict { key: key.clone(), actual, other: None, waited_micros: 0 };
         if read_at < self.input.gc_threshold {
             return Err(KvError::BelowGcThreshold(conflict(self.input.gc_threshold)).into());
         }
@@ -113,7 +119,8 @@ impl Evaluation<'_> {
             // At the read timestamp too: a write that arrives a second time, after its transaction committed, must not
             // leave an intent again.
             WriteOutcome::Written { newest, .. } if newest >= txn.read_timestamp && !newest.is_min() => {
-                let conflict = error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None };
+                let conflict =
+                    error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None, waited_micros: 0 };
                 Err(Refusal::Error(KvError::WriteTooOld(conflict)))
             }
             WriteOutcome::Written { write_timestamp, live_since, .. } => {
@@ -128,7 +135,8 @@ impl Evaluation<'_> {
                 Ok(live_since)
             }
             WriteOutcome::TooOld { newest } => {
-                let conflict = error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None };
+                let conflict =
+                    error_detail::Conflict { key: key.clone(), actual: newest.next(), other: None, waited_micros: 0 };
                 Err(Refusal::Error(KvError::WriteTooOld(conflict)))
             }
             WriteOutcome::Blocked(intent) => Err(Refusal::Intents(vec![intent])),

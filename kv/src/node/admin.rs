@@ -29,6 +29,7 @@ use crate::liveness::{Membership, NodeDescriptor, NodeStatus};
 use crate::message::{Measure, Measured, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::replica::RequestCounts;
 use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
+use crate::store::HotKey;
 use crate::version::{ClusterVersion, Feature, FeatureGated};
 use crate::zone::Zone;
 
@@ -156,6 +157,9 @@ pub trait Admin: Send + Sync + 'static {
     /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
     /// waits, and of the rest up to [`super::LISTED_LOCKS_MAX`].
     fn locks(&self) -> Vec<LockInfo>;
+
+    /// The keys that have lately taken most of this node's requests and lock waits.
+    fn hot_keys(&self) -> Vec<HotKey>;
 
     /// Lets a transaction pass the earlier waiters for a key, to end a cycle. Returns whether it was behind any here.
     fn let_pass(&self, key: &[u8], txn: TxnId) -> bool;
@@ -382,6 +386,10 @@ impl Admin for Shared {
 
     fn locks(&self) -> Vec<LockInfo> {
         self.list_locks()
+    }
+
+    fn hot_keys(&self) -> Vec<HotKey> {
+        self.store.hot_keys()
     }
 
     fn let_pass(&self, key: &[u8], txn: TxnId) -> bool {

@@ -133,6 +133,9 @@ pub trait ReplicaEvents: Send + Sync + 'static {
     /// Something is to be counted.
     fn count(&self, _count: fn(&mut RequestCounts)) {}
 
+    /// A request has stopped waiting for a lock.
+    fn waited_for_lock(&self, _range_id: u64, _key: &[u8], _waited: Duration) {}
+
     /// Whether the engine has room for a write. Without, what is committed waits to be applied.
     fn has_room(&self) -> bool {
         true

@@ -23,7 +23,7 @@ use crate::api::*;
 use crate::concurrency::heartbeats::plain_heartbeat;
 use crate::concurrency::latches::LatchGuard;
 use crate::concurrency::lock_table::{Blocked, Holding, LockAccess, LockSpan};
-use crate::concurrency::{LockUpdate, LockWaiter, QueuedRequest};
+use crate::concurrency::{LockUpdate, QueuedRequest};
 use crate::engine::EngineError;
 use crate::evaluate::{self, Declared, Evaluated, Input, Refusal};
 use crate::keys;
@@ -88,6 +88,13 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
+    fn with_lock_wait(&self, mut error: KvError) -> KvError {
+        if let Some(micros) = error.lock_wait_micros() {
+            *micros = self.cost.lock_wait_micros;
+        }
+        error
+    }
+
     /// The lease of a former round, where a mutant trusts it still.
     fn trusted_lease(&self) -> Option<HeldLease> {
         self.held.filter(|_| mutation::is(Mutant::LeaseCheckedOnce))
@@ -223,7 +230,7 @@ impl Replica {
             let batch = left.as_deref().unwrap_or(batch);
             let mut attempt = Attempt { cost, ..Attempt::default() };
             let rest = loop {
-                match self.round(batch, &mut attempt, phase).await? {
+                match self.round(batch, &mut attempt, phase).await.map_err(|error| attempt.with_lock_wait(error))? {
                     Round::Answer(response) => {
                         self.audit_pushes(batch, &response);
                         return Ok(BatchResponse { cost: attempt.cost, ..response });
@@ -289,7 +296,7 @@ impl Replica {
             self.check_outcome(batch)?;
             drop(guard);
             *phase.lock() = Phase::Locked(blocked.conflict());
-            Box::pin(self.wait_for_lock(queued, blocked, batch)).await?;
+            attempt.cost.add_lock_wait(Box::pin(self.wait_for_lock(queued, blocked, batch)).await?);
             return Ok(Round::Again);
         }
         match self.evaluate_fairly(batch, times, queued.known()).await {
@@ -304,7 +311,7 @@ impl Replica {
                 // It may come to wait for the latches of their resolution instead of for them.
                 if let Some(FoundIntent { key, txn }) = intents.first() {
                     let (key, actual, other) = (key.clone(), txn.write_timestamp, Some(txn.id));
-                    *phase.lock() = Phase::Locked(error_detail::Conflict { key, actual, other });
+                    *phase.lock() = Phase::Locked(error_detail::Conflict { key, actual, other, waited_micros: 0 });
                 }
                 self.take_in(Refusal::Intents(intents)).map(|()| Round::Again)
             }
@@ -345,28 +352,10 @@ impl Replica {
             }
             Refusal::Error(error) => Err(error),
             Refusal::Later { key, at, .. } => {
-                Err(KvError::WriteTooOld(error_detail::Conflict { key, actual: at, other: None }))
+                Err(KvError::WriteTooOld(error_detail::Conflict { key, actual: at, other: None, waited_micros: 0 }))
             }
             Refusal::Engine(error) => Err(self.engine_failed(&error)),
         }
-    }
-
-    async fn wait_for_lock(
-        &self,
-        queued: &QueuedRequest<'_>,
-        blocked: Blocked,
-        batch: &BatchRequest,
-    ) -> Result<(), KvError> {
-        let waiter = LockWaiter {
-            queued,
-            range_id: self.range_id,
-            own_range: self,
-            sender: &self.sender,
-            tasks: &self.tasks,
-            random: &self.random,
-            push_delay: Duration::from_millis(self.settings.push_delay_ms),
-        };
-        waiter.wait(blocked, batch).await
     }
 
     /// A commit that is sent again and has taken effect must not wait for those who came after it: they may wait for it.

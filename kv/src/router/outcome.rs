@@ -51,7 +51,12 @@ pub(super) async fn find(
             TxnStatus::Committed => {
                 state.set_perhaps_applied(false);
                 return committed_before(batch, timestamp, Vec::new()).ok_or_else(|| {
-                    let detail = error_detail::Conflict { key: txn.anchor.clone(), actual: timestamp, other: None };
+                    let detail = error_detail::Conflict {
+                        key: txn.anchor.clone(),
+                        actual: timestamp,
+                        other: None,
+                        waited_micros: 0,
+                    };
                     KvError::AlreadyCommitted(detail)
                 });
             }

@@ -159,6 +159,10 @@ impl ReplicaEvents for Store {
         count(&mut self.counts.lock());
     }
 
+    fn waited_for_lock(&self, range_id: u64, key: &[u8], waited: Duration) {
+        self.key_sampler.note_wait(range_id, key, waited);
+    }
+
     fn has_room(&self) -> bool {
         self.parts.disk.has_room()
     }

@@ -88,6 +88,7 @@ impl Store {
             split_locks: Default::default(),
             follower_reads: Default::default(),
             counts: Default::default(),
+            key_sampler: Default::default(),
             parts,
             held: RwLock::new(BTreeMap::new()),
             awake: RwLock::default(),

@@ -146,7 +146,10 @@ fn responses() {
         IntentFound { found: true }
         Counter { value: I64 }
         SplitDone { right_range_id: U64 }
-        Cost { network_rounds: U32, consensus_rounds: U32, log_syncs: U32, lease_waits: U32, follower_reads: U32 }
+        Cost {
+            network_rounds: U32, consensus_rounds: U32, log_syncs: U32, lease_waits: U32, follower_reads: U32,
+            lock_wait_micros: U64,
+        }
         Validator { node_id: U64, opened: TIMESTAMP, index: U64, newest: TIMESTAMP }
     }
 

@@ -13,7 +13,7 @@ fn errors() {
         WireError { kind: Some(KvError::NotLeaseholder(NotLeaseholder::default())) }
         NotLeaseholder { range_id: U64, node: U64, holder: U64, descriptor: Some(RangeDescriptor::default()) }
         RangeMismatch { descriptors: vec![RangeDescriptor::default()] }
-        Conflict { key: blob(), actual: TIMESTAMP, other: Some(TxnId::default()) }
+        Conflict { key: blob(), actual: TIMESTAMP, other: Some(TxnId::default()), waited_micros: U64 }
         Deadlock { cycle: vec![Wait::default()] }
         Wait { key: blob(), blocker: TxnId { high: U64, ..Default::default() } }
         Ended { message: text(), other: Some(TxnId::default()) }

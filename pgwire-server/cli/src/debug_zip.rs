@@ -26,6 +26,8 @@ const REPORTS: &[(&str, &str)] = &[
     ("sessions", "SHOW SESSIONS"),
     ("transactions", "SHOW TRANSACTIONS"),
     ("locks", "SHOW LOCKS"),
+    ("hot-keys", "SHOW HOT KEYS"),
+    ("conflicts", "SHOW CONFLICTS"),
     ("unavailable-ranges", "SHOW UNAVAILABLE RANGES"),
     ("ranges", "SHOW RANGES"),
     ("hot-ranges", "SHOW HOT RANGES"),

@@ -16,12 +16,14 @@
 
 mod catalog;
 mod diagnostics;
+mod hot_keys;
 mod locks;
 mod sequences;
 mod service;
 mod statistics;
 mod time_zones;
 
+pub use hot_keys::HotKeyReport;
 pub use service::{FlowId, Service};
 pub use time_zones::NodeTimeZoneRules;
 
@@ -70,6 +72,11 @@ pub trait PeerNetwork: Send + Sync + 'static {
 
     /// The locks at this node's leaseholders, without their sessions.
     fn own_locks(&self) -> NodeLocks;
+
+    /// The hot keys of this node, which has this ID.
+    fn own_hot_keys(&self, _node_id: u64) -> Vec<HotKeyReport> {
+        Vec::new()
+    }
 
     /// Lets a waiter among those locks pass the earlier ones. Returns whether it was behind any.
     fn let_pass(&self, _key: &[u8], _transaction: TxnId) -> bool {
@@ -145,6 +152,7 @@ impl Peers {
             let peers = answering.upgrade();
             Box::pin(async move { peers.ok_or("it has stopped")?.handle(question).await })
         }));
+        peers.serve_hot_keys();
         peers.manager.set_peers(Arc::<Peers>::downgrade(&peers));
         peers
     }

@@ -192,6 +192,10 @@ pub enum SessionsStatement {
     ShowTransactions,
     /// `SHOW LOCKS`.
     ShowLocks,
+    /// `SHOW HOT KEYS`.
+    ShowHotKeys,
+    /// `SHOW CONFLICTS`.
+    ShowConflicts,
     /// `CANCEL QUERY pid`.
     CancelQuery(u64),
     /// `CANCEL SESSION pid`.

@@ -4,6 +4,7 @@ mod access;
 mod advisory;
 mod as_of;
 mod conflict;
+mod conflict_counts;
 mod constraints;
 mod control;
 mod copy;

@@ -248,6 +248,11 @@ impl Shared {
         self.manager.cut_off().is_some_and(|cut_off| cut_off.is_serving)
     }
 
+    /// The newest catalog that this node knows.
+    pub fn catalog(&self) -> Arc<sql_catalog::Catalog> {
+        self.manager.current()
+    }
+
     /// Whether a role is another, or is a member of it, however indirectly.
     pub fn is_member(&self, user: &str, of: &str) -> bool {
         let catalog = self.manager.current();

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use crate::{Counter, Execution, NodeStats, Report, Request, StatementKey, TableChanges};
+use crate::{ConflictCounts, Counter, Execution, NodeStats, Report, Request, StatementKey, TableChanges};
 
 #[test]
 fn statistics_messages() {
     let mut golden = golden::open!("statistics_messages");
     golden.json_variants(golden::variants! { Request:
         Statements, StatementsInfo, Databases, Relations(5), ResetStatements(10, 5, 77), ResetCounters(5, Some(16_384)),
+        Conflicts,
     });
 
     let node = NodeStats::new(100);
@@ -27,4 +28,10 @@ fn statistics_messages() {
     let relation = golden.json("RelationReport", report.relations.remove(0).1);
     golden.json("Counts", relation.counts);
     golden.json("TableChanges", TableChanges { table: 16_384, index_id: 1, inserted: 4, updated: 3, deleted: 2 });
+
+    let counts =
+        ConflictCounts { retries: 1, errors: 2, lock_waits: 3, lock_wait_micros: 4, key: vec![5], last_micros: 6 };
+    node.conflicts.record(&[key], golden.json("ConflictCounts", counts));
+    let mut report = golden.json("Report, of conflicts", node.answer(Request::Conflicts, 200));
+    golden.json("ConflictReport", report.conflicts.remove(0));
 }

@@ -7,6 +7,7 @@
 //!
 //! Work is counted once, in the memory of its gateway. Knows nothing of SQL, the catalog, clocks or the network.
 
+mod conflicts;
 mod counters;
 #[cfg(test)]
 mod formats;
@@ -17,6 +18,7 @@ mod statements;
 mod tests;
 mod transaction;
 
+pub use conflicts::{ConflictCounts, ConflictReport, Conflicts};
 pub use counters::{Counter, Counters, Counts, DatabaseReport, Recorder, RelationKey, RelationReport};
 pub use latency::Latencies;
 pub use report::{NodeStats, Report, Request};

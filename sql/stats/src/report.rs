@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use serde::{Deserialize, Serialize};
 
+use crate::conflicts::{ConflictReport, Conflicts};
 use crate::counters::{Counters, DatabaseReport, RelationKey, RelationReport};
 use crate::statements::{StatementReport, Statements};
 
@@ -30,6 +31,9 @@ pub enum Request {
     /// Zero the counters of a database, or of one relation in it.
     #[serde(rename = "ResetCounters")]
     ResetCounters(u32, Option<u32>),
+    /// The transactions that have waited for locks or lost conflicts. Nodes of cluster version 5 refuse this.
+    #[serde(rename = "Conflicts")]
+    Conflicts,
 }
 
 /// The answer of one node or several. Parts that were not requested are empty.
@@ -53,6 +57,9 @@ pub struct Report {
     /// Since when every node has been counting, in microseconds since the Unix epoch.
     #[serde(rename = "since_micros")]
     pub since_micros: i64,
+    /// Each list of statements occurs once.
+    #[serde(rename = "conflicts", default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<ConflictReport>,
 }
 
 impl Report {
@@ -60,7 +67,14 @@ impl Report {
     pub fn merged(reports: impl IntoIterator<Item = Report>) -> Report {
         let mut sum = Report::default();
         let mut statements = BTreeMap::<_, StatementReport>::new();
+        let mut conflicts = BTreeMap::<_, ConflictReport>::new();
         for report in reports {
+            for conflict in report.conflicts {
+                match conflicts.entry(conflict.statements.clone()) {
+                    Entry::Occupied(known) => known.into_mut().merge(conflict),
+                    Entry::Vacant(new) => _ = new.insert(conflict),
+                }
+            }
             for statement in report.statements {
                 match statements.entry(statement.key) {
                     Entry::Occupied(known) => known.into_mut().merge(statement),
@@ -73,7 +87,7 @@ impl Report {
             sum.backends.extend(report.backends);
             sum.since_micros = sum.since_micros.max(report.since_micros);
         }
-        Report { statements: statements.into_values().collect(), ..sum }
+        Report { statements: statements.into_values().collect(), conflicts: conflicts.into_values().collect(), ..sum }
     }
 }
 
@@ -83,6 +97,8 @@ pub struct NodeStats {
     pub statements: Statements,
     /// By database, table and index.
     pub counters: Counters,
+    /// By kind of transaction.
+    pub conflicts: Conflicts,
     started_micros: i64,
     statements_reset_micros: AtomicI64,
 }
@@ -93,6 +109,7 @@ impl NodeStats {
         NodeStats {
             statements: Statements::default(),
             counters: Counters::default(),
+            conflicts: Conflicts::default(),
             started_micros: now_micros,
             statements_reset_micros: now_micros.into(),
         }
@@ -107,10 +124,12 @@ impl NodeStats {
                 report.evictions = self.statements.evictions();
                 report.since_micros = self.statements_reset_micros.load(Ordering::Relaxed);
             }
+            Request::Conflicts => report.conflicts = self.conflicts.reports(&self.statements, now_micros),
             Request::Databases => report.databases = self.counters.databases(),
             Request::Relations(database_id) => report.relations = self.counters.relations(database_id),
             Request::ResetStatements(0, 0, 0) => {
                 self.statements.clear();
+                self.conflicts.clear();
                 self.statements_reset_micros.store(now_micros, Ordering::Relaxed);
             }
             Request::ResetStatements(user_id, database_id, query_id) => self.statements.remove(|key| {

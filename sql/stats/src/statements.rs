@@ -167,6 +167,12 @@ impl Statements {
         entries.map(|entry| StatementReport { latencies: entry.latencies.finish(), ..entry.report }).collect()
     }
 
+    pub(crate) fn text(&self, key: &StatementKey, bytes_max: usize) -> Option<String> {
+        let shard = self.shard(key).lock();
+        let text = &shard.entries.get(key)?.report.text;
+        Some(text[..text.floor_char_boundary(bytes_max)].to_owned())
+    }
+
     pub(crate) fn evictions(&self) -> u64 {
         self.shards.iter().map(|shard| shard.lock().evictions).sum()
     }

@@ -50,3 +50,16 @@ fn dropped_tables_are_forgotten_but_stay_in_the_totals() {
     assert_eq!(node.answer(Request::Relations(5), 0).relations.len(), 1);
     assert_eq!(node.answer(Request::Databases, 0).databases[0].1.counts.get(Counter::SeqRows), 2_000);
 }
+
+#[test]
+fn conflicts_are_bounded_and_expire() {
+    let node = crate::NodeStats::new(0);
+    for query_id in 0..1_000 {
+        let counts = crate::ConflictCounts { errors: 1, last_micros: query_id as i64, ..Default::default() };
+        node.conflicts.record(&[crate::StatementKey { query_id, ..Default::default() }], counts);
+    }
+
+    let kept = node.answer(crate::Request::Conflicts, 1_000).conflicts;
+    assert_eq!((kept.len(), kept[0].statements[0].query_id), (crate::conflicts::ENTRIES_MAX, 800));
+    assert_eq!(node.answer(crate::Request::Conflicts, 3_600_000_989).conflicts.len(), 10);
+}

@@ -33,7 +33,7 @@ impl Progress<'_> {
 }
 
 fn conflict(key: &Bytes, actual: Timestamp, other: Option<TxnId>) -> error_detail::Conflict {
-    error_detail::Conflict { key: key.clone(), actual, other }
+    error_detail::Conflict { key: key.clone(), actual, other, waited_micros: 0 }
 }
 
 fn end_of(span: &Span) -> Bytes {

@@ -103,7 +103,7 @@ impl Runner {
         let ended = || error_detail::Ended { message: "as the script asked".into(), other: None };
         let key = bytes(args.take_key("key").unwrap_or("k"));
         let at = Timestamp::new(parsed::<u64>(&mut args, "at")?.unwrap_or(0) * 1_000_000, 0);
-        let conflict = error_detail::Conflict { key, actual: at, other: None };
+        let conflict = error_detail::Conflict { key, actual: at, other: None, waited_micros: 0 };
         let (error, applies) = match kind {
             "lost_request" => (KvError::Ambiguous(ended()), false),
             "lost_answer" => (KvError::Ambiguous(ended()), true),

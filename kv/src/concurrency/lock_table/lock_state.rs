@@ -112,7 +112,7 @@ impl Blocked {
     /// What a request is told that does not wait on.
     pub fn conflict(&self) -> error_detail::Conflict {
         let other = self.holders.first().map(|holder| holder.txn.id);
-        error_detail::Conflict { key: self.key.clone(), actual: Timestamp::MIN, other }
+        error_detail::Conflict { key: self.key.clone(), actual: Timestamp::MIN, other, waited_micros: 0 }
     }
 }
 

@@ -1,7 +1,9 @@
-//! What an answer has cost, counted rather than timed.
+//! What an answer has cost. Only lock waits are timed; all else is counted.
+
+use std::time::Duration;
 
 /// What was waited for. Rounds are those that came one after the other: of what was under way together, the longest counts. Look-ups
-/// in the directory, waits for locks, and requests that ended with an error are not counted.
+/// in the directory, waits for locks, and requests that ended with an error are no rounds.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Cost {
     /// Round trips from the gateway to other nodes, redirected ones included.
@@ -19,15 +21,25 @@ pub struct Cost {
     /// Batches that a follower served, in all.
     #[prost(uint32, tag = "5")]
     pub follower_reads: u32,
+    /// Time spent waiting for locks on keys. Nodes of cluster version 5 do not report it.
+    #[prost(uint64, tag = "6")]
+    pub lock_wait_micros: u64,
 }
 
 impl Cost {
+    /// Adds a wait that followed the others.
+    pub fn add_lock_wait(&mut self, waited: Duration) {
+        self.lock_wait_micros = self.lock_wait_micros.saturating_add(waited.as_micros() as u64);
+    }
+
     /// Adds what something has `spent` that began when this stood at `begun`.
     pub fn add(&mut self, begun: Cost, spent: Cost) {
         self.network_rounds = self.network_rounds.max(begun.network_rounds.saturating_add(spent.network_rounds));
         self.consensus_rounds =
             self.consensus_rounds.max(begun.consensus_rounds.saturating_add(spent.consensus_rounds));
         self.lease_waits = self.lease_waits.max(begun.lease_waits.saturating_add(spent.lease_waits));
+        self.lock_wait_micros =
+            self.lock_wait_micros.max(begun.lock_wait_micros.saturating_add(spent.lock_wait_micros));
         self.log_syncs = self.log_syncs.saturating_add(spent.log_syncs);
         self.follower_reads = self.follower_reads.saturating_add(spent.follower_reads);
     }
@@ -41,6 +53,7 @@ impl Cost {
             log_syncs: self.log_syncs.saturating_sub(begun.log_syncs),
             lease_waits: self.lease_waits.saturating_sub(begun.lease_waits),
             follower_reads: self.follower_reads.saturating_sub(begun.follower_reads),
+            lock_wait_micros: self.lock_wait_micros.saturating_sub(begun.lock_wait_micros),
         }
     }
 }

@@ -108,6 +108,18 @@ pub enum KvError {
 }
 
 impl KvError {
+    /// How long the batch had waited for locks, if this is an error that their holders' writes can cause.
+    pub fn lock_wait_micros(&mut self) -> Option<&mut u64> {
+        match self {
+            KvError::WriteTooOld(conflict)
+            | KvError::Uncertain(conflict)
+            | KvError::RefreshFailed(conflict)
+            | KvError::CommitPushed(conflict)
+            | KvError::KeyExists(conflict) => Some(&mut conflict.waited_micros),
+            _ => None,
+        }
+    }
+
     /// The request makes no sense, in words for people.
     pub fn invalid(message: impl Into<String>) -> Self {
         KvError::Invalid(error_detail::Ended { message: message.into(), other: None })
@@ -229,6 +241,9 @@ pub mod error_detail {
         /// The other transaction, when known.
         #[prost(message, optional, tag = "3")]
         pub other: Option<TxnId>,
+        /// See [`KvError::lock_wait_micros`](super::KvError::lock_wait_micros).
+        #[prost(uint64, tag = "5")]
+        pub waited_micros: u64,
     }
 
     /// Who waits for whom. Tags 1 to 3 are reserved: earlier builds send a [`Conflict`].

@@ -41,6 +41,8 @@ pub enum Service {
     NotificationUsage,
     /// Answers with the console reports that a node keeps. Nodes of cluster version 5 refuse this.
     ConsoleBacklog,
+    /// Reports the keys with the most requests and lock waits. Nodes of cluster version 5 refuse this.
+    HotKeys,
 }
 
 impl Service {
@@ -57,6 +59,7 @@ impl Service {
             Service::Console => [&[9], request].concat(),
             Service::NotificationUsage => [&[21], request].concat(),
             Service::ConsoleBacklog => [&[22], request].concat(),
+            Service::HotKeys => [&[23], request].concat(),
         }
         .into()
     }
@@ -75,6 +78,7 @@ impl Service {
             (9, request) => (Service::Console, request),
             (21, request) => (Service::NotificationUsage, request),
             (22, request) => (Service::ConsoleBacklog, request),
+            (23, request) => (Service::HotKeys, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -138,7 +142,7 @@ impl Peers {
             Service::Files => "it serves no files yet",
             Service::Backup | Service::Restore => "it runs no jobs yet",
             Service::FlowSetup | Service::Statistics | Service::NotificationUsage => "it runs no queries yet",
-            Service::Diagnostics => "it is still starting",
+            Service::Diagnostics | Service::HotKeys => "it is still starting",
             Service::Flow(_) => "its flow has ended",
             Service::Console | Service::ConsoleBacklog => "its console has not started",
         };

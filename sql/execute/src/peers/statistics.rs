@@ -37,7 +37,7 @@ impl Peers {
     }
 
     /// Sends a request to all nodes, and merges their reports. `asker` is warned of each node that is missing.
-    pub(crate) async fn statistics(&self, request: Request, asker: &Activity) -> Report {
+    pub async fn statistics(&self, request: Request, asker: &Activity) -> Report {
         let consequence = match request {
             Request::ResetStatements(..) | Request::ResetCounters(..) => "Its statistics may not have been reset.",
             _ => "The totals do not include the work of its sessions.",
@@ -52,7 +52,7 @@ impl Peers {
         fractions.into_iter().fold(0.0, f64::max)
     }
 
-    async fn collect_reports<T: DeserializeOwned>(
+    pub(super) async fn collect_reports<T: DeserializeOwned>(
         &self,
         service: Service,
         request: Bytes,

@@ -5,7 +5,7 @@
 //!   SET CLUSTER SETTING a.b.c {= | TO} {value | DEFAULT}      RESET CLUSTER SETTING a.b.c
 //!   SHOW CLUSTER SETTING a.b.c                                SHOW [ALL] CLUSTER SETTINGS
 //!   SHOW {CLUSTER | NODES | CLOCK}                            SHOW RANGE n WHY
-//!   SHOW {SESSIONS | TRANSACTIONS | LOCKS}
+//!   SHOW {SESSIONS | TRANSACTIONS | LOCKS | HOT KEYS | CONFLICTS}
 //!   SHOW [HOT] RANGES [FROM t] [IN LOCALITY '…']              SHOW CREATE [TABLE] t
 //!   SHOW {TABLES | SCHEMAS | DATABASES | INDEXES | COLUMNS | SEQUENCES | USERS | ROLES} [FROM t]
 //!   SHOW {setting | ALL}
@@ -69,6 +69,8 @@ impl Grammar<'_, '_> {
             _ if self.take("nodes") => StatementKind::ShowNodes,
             _ if self.take("sessions") => StatementKind::Sessions(SessionsStatement::ShowSessions),
             _ if self.take("locks") => StatementKind::Sessions(SessionsStatement::ShowLocks),
+            _ if self.take("hot keys") => StatementKind::Sessions(SessionsStatement::ShowHotKeys),
+            _ if self.take("conflicts") => StatementKind::Sessions(SessionsStatement::ShowConflicts),
             _ if self.take("transactions") => StatementKind::Sessions(SessionsStatement::ShowTransactions),
             _ if self.take("all") => StatementKind::ShowSetting { name: "all".to_owned() },
             ("range", NUMBER) => {

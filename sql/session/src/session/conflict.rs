@@ -27,6 +27,7 @@ impl Session {
             let view = self.view();
             return error.reworded(|text| view.types.name_types(text));
         };
+        super::conflict_counts::count_failed(self, &conflict);
         let (sentences, table) = match error.code {
             code::DEADLOCK_DETECTED => self.deadlock(&conflict).await,
             code::LOCK_NOT_AVAILABLE => self.lock_in_time(&conflict, &self.other_words(&conflict).await),

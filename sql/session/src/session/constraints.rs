@@ -98,6 +98,7 @@ impl Session {
                     if !Box::pin(session_mark.undo(self)).await {
                         return Err(of_whole_transaction(error));
                     }
+                    super::conflict_counts::count_retried(self, &error);
                     running.transaction.rewind(mark)?;
                 }
                 Err(error) => return Err(of_whole_transaction(error)),

@@ -423,6 +423,7 @@ impl NestedStatement<'_> {
             if attempts == ATTEMPTS_MAX || !Box::pin(mark.undo(session)).await {
                 return Err(error.retrying(RetryScope::Transaction));
             }
+            super::conflict_counts::count_retried(session, &error);
             let is_row_conflict = nested.can_rewind();
             if is_row_conflict {
                 nested.rewind()?;
@@ -456,6 +457,7 @@ impl NestedStatement<'_> {
             if attempts == ATTEMPTS_MAX || !mark.undo(session).await {
                 return Err(error);
             }
+            super::conflict_counts::count_retried(session, &error);
             transaction.rewind(statement)?;
             session.use_tables(&self.planned.tables, &self.planned.row_modes).await?;
         }

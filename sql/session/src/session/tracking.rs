@@ -20,7 +20,7 @@ use sql_types::Datum;
 use tokio::time::Instant;
 
 use super::plan::{Plan, Planned};
-use super::{Prepared, Session};
+use super::{Prepared, Session, conflict_counts};
 
 /// What a session has measured and not yet recorded.
 #[derive(Default)]
@@ -31,7 +31,8 @@ pub(super) struct Tracker {
     /// When the previous statement ended.
     ended: Option<Instant>,
     /// The round trips of the transactions that have ended.
-    pub past_round_trips: u64,
+    past_round_trips: u64,
+    pub fingerprint: conflict_counts::Fingerprint,
     /// The session's round trips when the previous statement ended.
     counted_round_trips: u64,
     /// The time that counts for each statement of the group that was executed ahead.
@@ -144,6 +145,7 @@ pub(super) fn statement_began(
     micros: Option<i64>,
 ) {
     session.tracker.is_in_transaction = true;
+    session.tracker.fingerprint.begin_statement();
     session.tracker.statement = None;
     session.tracker.begun = None;
     if prepared.statement.is_empty() {
@@ -167,6 +169,17 @@ pub(super) fn statement_began(
         let key = identity::key(session.settings.base(), &prepared.statement, &prepared.planned.load())?;
         Some(TrackedStatement { key, prepared, execution })
     });
+    if let Some(TrackedStatement { key, prepared, .. }) = &session.tracker.statement
+        && conflict_counts::is_telling(&prepared.statement)
+    {
+        session.tracker.fingerprint.add(*key);
+    }
+}
+
+/// Counts what an attempt at a transaction has waited for, once it has committed or rolled back.
+pub(super) fn attempt_ended(session: &mut Session, transaction: &txn::Transaction) {
+    session.tracker.past_round_trips += u64::from(transaction.rounds());
+    conflict_counts::count_waits(session, transaction.cost().lock_wait_micros);
 }
 
 /// Samples a plan that is about to run, if it is the tracked statement's and its last sample is out of date.
@@ -190,6 +203,7 @@ pub(super) fn sample_plan(session: &mut Session, planned: &Planned, statement: &
 /// An attempt at a statement has failed, and the server tries again.
 pub(super) fn statement_retried(session: &mut Session, error: &SqlError) {
     count_deadlock(session, error);
+    conflict_counts::count_retried(session, error);
     if let Some(statement) = &mut session.tracker.statement {
         statement.execution.retries += 1;
     }
@@ -210,6 +224,7 @@ pub(super) fn statement_failed(session: &mut Session) {
 
 /// Counts the end of a transaction as its client sees it: the server's own retries are not rollbacks.
 pub(super) fn transaction_ended(session: &mut Session, outcome: Counter) {
+    session.tracker.fingerprint.end_transaction();
     let changes = take_changes(session);
     if outcome == Counter::Commits {
         count_committed(session, changes.tables());

@@ -271,7 +271,7 @@ impl Session {
             let commit = pin!(handle.transaction.commit());
             contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, checks, commit))).await
         };
-        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
+        super::tracking::attempt_ended(self, &handle.transaction);
         drop(handle);
         self.clear(abandoned);
         self.settle_temporary(None);
@@ -303,7 +303,7 @@ impl Session {
             handle.transaction.rollback().await;
         }
 
-        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
+        super::tracking::attempt_ended(self, &handle.transaction);
         drop(handle);
         locked.release().await;
         self.clear(abandoned);
@@ -356,7 +356,7 @@ impl Session {
         self.deferred.clear();
         let Some(mut handle) = handle else { return };
         handle.transaction.rollback().await;
-        self.tracker.past_round_trips += u64::from(handle.transaction.rounds());
+        super::tracking::attempt_ended(self, &handle.transaction);
         if let Some(ddl) = handle.ddl.take() {
             self.clear(ddl.fresh);
         }

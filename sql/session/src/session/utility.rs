@@ -1,6 +1,7 @@
 //! Statements that are executed as they are read: SET and SHOW, PREPARE and EXECUTE, DDL, EXPLAIN.
 
 pub(super) mod backup;
+mod bottlenecks;
 mod cluster;
 mod connections;
 mod create_as;

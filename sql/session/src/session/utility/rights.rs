@@ -35,13 +35,11 @@ impl Session {
             | StatementKind::ShowUnavailableRanges
             | StatementKind::ShowTimeZoneRules
             | StatementKind::ShowNodes
-            | StatementKind::Sessions(SessionsStatement::ShowLocks)
-                if !self.roles().has(READ_ALL_STATS_OID) =>
-            {
-                Err(SqlError::denied(
-                    "must be superuser or have privileges of pg_read_all_stats to examine the cluster",
-                ))
-            }
+            | StatementKind::Sessions(
+                SessionsStatement::ShowLocks | SessionsStatement::ShowHotKeys | SessionsStatement::ShowConflicts,
+            ) if !self.roles().has(READ_ALL_STATS_OID) => Err(SqlError::denied(
+                "must be superuser or have privileges of pg_read_all_stats to examine the cluster",
+            )),
             StatementKind::SetClusterSetting { name, .. }
                 if self.catalog().may_on_built_in(
                     &self.roles(),

@@ -52,6 +52,8 @@ pub(super) fn columns(statement: SessionsStatement) -> Option<Arc<[Column]>> {
         SessionsStatement::ShowSessions => SESSION_COLUMNS,
         SessionsStatement::ShowTransactions => TRANSACTION_COLUMNS,
         SessionsStatement::ShowLocks => LOCK_COLUMNS,
+        SessionsStatement::ShowHotKeys => super::bottlenecks::HOT_KEY_COLUMNS,
+        SessionsStatement::ShowConflicts => super::bottlenecks::CONFLICT_COLUMNS,
         SessionsStatement::CancelQuery(_) | SessionsStatement::CancelSession(_) => return None,
     };
     Some(columns.iter().map(|(name, ty)| Column::computed(*name, *ty)).collect())
@@ -71,6 +73,8 @@ impl Session {
             SessionsStatement::ShowLocks => by_key(&peers.locks(Some(&self.activity), false).await)
                 .flat_map(|of_key| self.lock_rows(of_key))
                 .collect(),
+            SessionsStatement::ShowHotKeys => super::bottlenecks::hot_keys(self).await,
+            SessionsStatement::ShowConflicts => super::bottlenecks::conflicts(self).await,
             SessionsStatement::ShowTransactions => {
                 let open = peers.sessions(&self.activity).await.into_iter().filter(|session| session.is_in_transaction);
                 open.map(|session| self.transaction_row(session)).collect()
