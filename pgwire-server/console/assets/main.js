@@ -6,33 +6,47 @@ import { currentSession, logOut } from "./lib/api.js";
 import { h, mount, redraw } from "./lib/dom.js";
 import { loadCluster } from "./model/cluster.js";
 import { loadProblems } from "./model/problems.js";
+import { bottlenecksPage } from "./pages/bottlenecks.js";
+import { eventsPage } from "./pages/events.js";
 import { jobsPage } from "./pages/jobs.js";
 import { loginPage } from "./pages/login.js";
 import { metricsPage } from "./pages/metrics.js";
+import { nodePage } from "./pages/node.js";
 import { overviewPage } from "./pages/overview.js";
 import { problemsPage } from "./pages/problems.js";
 import { rangesPage } from "./pages/ranges.js";
 import { sessionsPage } from "./pages/sessions.js";
 import { statementsPage } from "./pages/statements.js";
+import { tablePage, tablesPage } from "./pages/tables.js";
 import { badge } from "./ui/widgets.js";
 
 const PAGES = [
   { path: "#/", title: "Overview", view: overviewPage },
   { path: "#/metrics", title: "Metrics", view: metricsPage },
+  { path: "#/bottlenecks", title: "Bottlenecks", view: bottlenecksPage },
+  { path: "#/tables", title: "Tables", view: tablesPage },
   { path: "#/ranges", title: "Ranges", view: rangesPage },
   { path: "#/statements", title: "Statements", view: statementsPage },
   { path: "#/sessions", title: "Sessions", view: sessionsPage },
   { path: "#/jobs", title: "Jobs", view: jobsPage },
+  { path: "#/events", title: "Events", view: eventsPage },
   { path: "#/problems", title: "Problems", view: problemsPage },
+];
+
+/** The pages of one object, whose ID ends the path. */
+const OBJECT_PAGES = [
+  { path: "#/nodes/", title: "Node", view: nodePage },
+  { path: "#/tables/", title: "Table", view: tablePage },
 ];
 
 function app() {
   const session = currentSession();
   if (!session) return loginPage();
 
-  const page = PAGES.find(({ path }) => path === location.hash) ?? PAGES[0];
+  const [, path, id] = location.hash.match(/^(.*?)(\d*)$/s);
+  const page = (id ? OBJECT_PAGES : PAGES).find((page) => page.path === path) ?? PAGES[0];
   document.title = `${page.title} · Meridian`;
-  return [topBar(page, session), h("main", { key: page.path }, page.view())];
+  return [topBar(page, session), h("main", { key: page.path + id }, page.view(Number(id)))];
 }
 
 function topBar(current, session) {

@@ -66,7 +66,15 @@ async fn handle(
         "login" => api.log_in(&call).await?,
         "logout" => api.log_out(&call),
         "cluster" => api.cluster(&call).await?,
-        "history" => api.history(&call).await?,
+        "history" => {
+            let (period, end) = api.period(&call).await?;
+            api.monitor.history(period, end, call.body["region"].as_str())
+        }
+        "vitals" => {
+            let (period, end) = api.period(&call).await?;
+            api.monitor.vitals(period, end, call.body["node"].as_u64())
+        }
+        "events" => api.run(&call, queries::NODES).await.map(|_| api.monitor.events())?,
         "query" => api.query(&call).await?,
         _ => return Err(Error::Invalid(format!("unknown API call {name:?}"))),
     };
@@ -101,13 +109,13 @@ impl Api {
         Ok(json!({ "nodes": nodes.rows, "reports": self.monitor.reports() }))
     }
 
-    async fn history(&self, call: &Call<'_>) -> Result<Value, Error> {
+    /// Checks the right to see charts, and returns the length and the end of their period.
+    async fn period(&self, call: &Call<'_>) -> Result<(Duration, u64), Error> {
         self.run(call, queries::NODES).await?;
 
         let invalid = || Error::Invalid("field \"seconds\" must be a whole number".to_owned());
         let seconds = call.body["seconds"].as_u64().ok_or_else(invalid)?;
-        let end = self.fetch_reports().await;
-        Ok(self.monitor.history(Duration::from_secs(seconds), end, call.body["region"].as_str()))
+        Ok((Duration::from_secs(seconds), self.fetch_reports().await))
     }
 
     async fn fetch_reports(&self) -> u64 {

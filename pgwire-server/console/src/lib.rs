@@ -24,4 +24,4 @@ pub use api::router;
 pub use backend::{Backend, Client, Identity, QueryResult};
 pub use error::Error;
 pub use guard::Exposure;
-pub use monitor::{Monitor, REPORT_INTERVAL, Sample};
+pub use monitor::{Facts, Monitor, REPORT_INTERVAL, Sample};

@@ -1,4 +1,4 @@
-//! The state of all nodes, and the last hour of their traffic.
+//! The state of all nodes, the last hour of their traffic and vitals, and the events that this node has seen.
 //!
 //! ```text
 //!   this node's /metrics ─▶ scrape ─▶ report ─┬▶ sent to two other nodes, which keep it for an hour
@@ -11,11 +11,14 @@
 //! Unix epoch, so their rates can be added. A lost report is not sent again.
 
 mod backlog;
+mod events;
 mod fetch;
 mod history;
 mod report;
 mod ring;
+mod saved;
 mod scrape;
+mod vitals;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -27,8 +30,10 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 use backlog::{Backlog, BacklogRequest, KeptTraffic};
+pub use events::Facts;
+use events::{Event, EventLog};
 use history::History;
-use report::NodeReport;
+use report::{NodeReport, TrafficRates};
 use ring::Ring;
 use scrape::Scrape;
 
@@ -56,6 +61,8 @@ pub struct Sample {
     pub metrics: String,
     /// Round-trip times to other nodes, by node ID.
     pub round_trip_seconds: BTreeMap<u64, f64>,
+    /// Facts by topic, whose changes become events. A topic that has not changed may be left out.
+    pub facts: Vec<(&'static str, Facts)>,
 }
 
 /// Collects the reports of all nodes.
@@ -64,6 +71,7 @@ pub struct Monitor {
     state: Mutex<State>,
     /// Held during a fetch, and locked before the state.
     progress: tokio::sync::Mutex<fetch::Progress>,
+    recorded: tokio::sync::Notify,
 }
 
 #[derive(Default)]
@@ -75,6 +83,7 @@ struct State {
     newest: BTreeMap<u64, (NodeReport, Instant)>,
     history: History,
     kept: KeptTraffic,
+    events: EventLog,
     /// Empty while all nodes send their reports to all others.
     ring: Ring,
 }
@@ -86,6 +95,20 @@ impl Monitor {
         let (status, reason) = sample.problem.unwrap_or_else(|| ("ok".to_owned(), String::new()));
 
         let mut state = self.state.lock();
+        if state.scrapes.is_empty() {
+            let (topic, subject, after) = ("node".to_owned(), format!("Node {}", sample.node_id), "started".to_owned());
+            state.events.extend([Event {
+                unix_seconds: sample.unix_seconds,
+                topic,
+                subject,
+                after,
+                ..Event::default()
+            }]);
+        }
+        for (topic, facts) in sample.facts {
+            state.events.observe(sample.unix_seconds, topic, facts);
+        }
+
         let report = NodeReport {
             node_id: sample.node_id,
             region: sample.region,
@@ -95,7 +118,9 @@ impl Monitor {
             round_trip_seconds: sample.round_trip_seconds,
             gauges: scrape.gauges.clone(),
             increases: state.scrapes.front().map(|oldest| scrape.increases_since(oldest)).unwrap_or_default(),
-            traffic: state.scrapes.back().and_then(|previous| scrape.traffic_since(previous)),
+            traffic: state.scrapes.back().and_then(|previous| {
+                Some(TrafficRates { vitals: vitals::measure(previous, &scrape), ..scrape.traffic_since(previous)? })
+            }),
         };
         if state.scrapes.len() == RECENT_INTERVALS {
             state.scrapes.pop_front();
@@ -107,6 +132,7 @@ impl Monitor {
         state.history.trim(sample.unix_seconds);
         state.kept.trim(sample.unix_seconds);
         state.add(report);
+        self.recorded.notify_one();
         message
     }
 
@@ -168,6 +194,15 @@ impl Monitor {
         let points = self.state.lock().history.points(start..=end, region);
         json!({ "start": start, "end": end, "step": REPORT_INTERVAL.as_secs(), "points": points })
     }
+
+    /// The same for the vitals of one node or of all.
+    pub(crate) fn vitals(&self, period: Duration, end: u64, node_id: Option<u64>) -> Value {
+        self.state.lock().history.vitals(end.saturating_sub(period.as_secs())..=end, node_id)
+    }
+
+    pub(crate) fn events(&self) -> Value {
+        json!({ "rows": self.state.lock().events.describe() })
+    }
 }
 
 impl State {
@@ -185,8 +220,8 @@ impl State {
     fn add(&mut self, report: NodeReport) {
         if let Some(traffic) = &report.traffic {
             self.history.add(report.unix_seconds, report.node_id, &report.region, traffic);
+            self.kept.add(report.node_id, report.unix_seconds, traffic.clone());
         }
-        self.kept.add(&report);
         self.newest.insert(report.node_id, (report, Instant::now()));
     }
 

@@ -8,6 +8,9 @@ pub(crate) const NODES: &str = "SHOW NODES";
 /// The columns by which the top statements can be chosen.
 const STATEMENT_ORDERS: [&str; 5] = ["total_exec_time", "calls", "p99_exec_time", "retries", "errors"];
 
+const TABLE_COLUMNS: &str = "relid::int8 AS table_id, schemaname, relname, n_live_tup, seq_scan, seq_tup_read, idx_scan, \
+                             n_tup_ins, n_tup_upd, n_tup_del, last_analyze";
+
 /// The text of a named query.
 pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
     let invalid = || Error::Invalid(format!("invalid argument {argument:?} for query {name:?}"));
@@ -25,6 +28,20 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
                  ORDER BY {order} DESC NULLS LAST LIMIT 500"
             )
         }
+        "hot-keys" => "SHOW HOT KEYS".to_owned(),
+        "conflicts" => "SHOW CONFLICTS".to_owned(),
+        "tables" => format!(
+            "SELECT {TABLE_COLUMNS} FROM pg_catalog.pg_stat_user_tables \
+             ORDER BY seq_scan + coalesce(idx_scan, 0) + n_tup_ins DESC, relname LIMIT 500"
+        ),
+        "table" => with_id(&format!(
+            "SELECT {TABLE_COLUMNS}, pg_catalog.pg_total_relation_size(relid) AS bytes \
+             FROM pg_catalog.pg_stat_user_tables WHERE relid ="
+        ))?,
+        "table-indexes" => with_id(
+            "SELECT indexrelname, idx_scan, idx_tup_read, pg_catalog.pg_relation_size(indexrelid) AS bytes, \
+             pg_catalog.pg_get_indexdef(indexrelid) AS definition FROM pg_catalog.pg_stat_user_indexes WHERE relid =",
+        )?,
         "sessions" => "SHOW SESSIONS".to_owned(),
         "locks" => "SHOW LOCKS".to_owned(),
         "cancel-query" => with_id("CANCEL QUERY")?,

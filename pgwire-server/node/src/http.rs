@@ -3,7 +3,9 @@
 
 mod console;
 pub(crate) mod diagnostics;
+mod facts;
 mod faults;
+pub(crate) mod history_file;
 mod listener;
 mod probe;
 mod reports;

@@ -6,6 +6,7 @@ mod clients;
 mod engine;
 mod jobs;
 mod links;
+mod process;
 mod resources;
 mod sync_latency;
 mod transactions;

@@ -362,6 +362,9 @@ impl StartingNode {
         sql_port.open(Arc::clone(&shared));
         drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
         let kv = Arc::new(kv);
+        let (monitor, key) = (Arc::clone(&http_state.monitor), self.options.store.key);
+        let history = http::history_file::keep(monitor, kv.admin(), self.options.data, key, self.clients.clone());
+        drop(self.clients.spawn("console history", history));
         drop(connections.spawn("reports", http::exchange_reports(http_state, Arc::clone(&kv), shared.sql.clone())));
         drop(connections.spawn("compare time zone rules", time_zones::watch(Arc::clone(&shared))));
         drop(connections.spawn("drain", drain(Arc::clone(&kv), Arc::clone(&shared), self.options.drain_grace)));

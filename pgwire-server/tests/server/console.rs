@@ -43,7 +43,8 @@ async fn pages_and_queries_are_served() -> Result<()> {
 
     let token = log_in(&node, "postgres", "").await?;
     let plain = ["hot-ranges", "ranges", "unavailable-ranges", "sessions", "locks", "jobs"].map(|name| (name, ""));
-    for (name, argument) in plain.into_iter().chain([("range-decisions", "1"), ("statements", "calls")]) {
+    let more = [("hot-keys", ""), ("conflicts", ""), ("tables", ""), ("table", "1"), ("table-indexes", "1")];
+    for (name, argument) in plain.into_iter().chain(more).chain([("range-decisions", "1"), ("statements", "calls")]) {
         let (status, response) = query(&node, &token, name, argument).await?;
         assert_eq!(status, 200, "{name}: {response}");
     }
@@ -62,6 +63,41 @@ async fn pages_and_queries_are_served() -> Result<()> {
 
     http(&node, "POST /api/logout", &token, "{}").await?;
     assert_eq!(query(&node, &token, "sessions", "").await?.0, 401);
+    node.stop().await
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn charts_and_events_survive_a_kill() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start(data.path()).await?;
+    let call = async |node: &Node, name: &str| -> Result<serde_json::Value> {
+        let token = log_in(node, "postgres", "").await?;
+        let (_, response) = http(node, &format!("POST /api/{name}"), &token, r#"{"seconds":3600}"#).await?;
+        Ok(serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?)
+    };
+
+    // Ties the vitals to the names of the node's metrics: each has a value at some time.
+    let client = node.connect().await?;
+    let has_all = |point: &serde_json::Value| {
+        point["nodes"]["1"].as_array().is_some_and(|values| values.iter().all(serde_json::Value::is_number))
+    };
+    eventually(async || {
+        client.batch_execute("CREATE TEMP TABLE busy (); DROP TABLE busy").await.unwrap();
+        call(&node, "vitals").await.unwrap()["points"].as_array().unwrap().iter().any(has_all)
+    })
+    .await?;
+    let first_point = call(&node, "vitals").await?["points"][0].take();
+
+    client.batch_execute("CREATE TABLE remembered (id int)").await?;
+    let is_saved = || std::fs::read(data.path().join("console/history")).unwrap_or_default().escape_ascii().to_string();
+    eventually(async || is_saved().contains("remembered")).await?;
+    node.kill().await?;
+
+    let node = Node::start(data.path()).await?;
+    eventually(async || call(&node, "events").await.unwrap().to_string().contains("Table postgres.public.remembered"))
+        .await?;
+    eventually(async || call(&node, "vitals").await.unwrap()["points"][0] == first_point).await?;
     node.stop().await
 }
 

@@ -7,3 +7,9 @@ export const median = (values) => values.toSorted((a, b) => a - b)[(values.lengt
 
 /** The elements of an integer array in PostgreSQL's text format, such as `{1,2,3}`. */
 export const integers = (text) => (text?.match(/\d+/g) ?? []).map(Number);
+
+/** The mean of the values that are numbers, or NaN without any. */
+export function mean(values) {
+  const numbers = values.filter(Number.isFinite);
+  return sum(numbers) / numbers.length;
+}

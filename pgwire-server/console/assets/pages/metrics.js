@@ -1,10 +1,12 @@
-// Large charts, for a chosen period and region.
+// Charts of SQL traffic and of the nodes, for a chosen period and region.
 
+import { h } from "../lib/dom.js";
 import { regionName } from "../lib/format.js";
 import { poll } from "../lib/resources.js";
 import { loadCluster } from "../model/cluster.js";
 import { trafficCharts } from "../ui/traffic.js";
-import { choice, heading, loaded } from "../ui/widgets.js";
+import { vitalCharts } from "../ui/vitals.js";
+import { choice, heading, loaded, periodChoice } from "../ui/widgets.js";
 
 const state = { seconds: 300, region: null };
 
@@ -14,9 +16,9 @@ export function metricsPage() {
   const regionOptions = [[null, "All regions"], ...regions.map(({ name }) => [name, regionName(name)])];
 
   return [
-    heading("Metrics", "SQL traffic, by the region of the node that the client is connected to.",
-      regions.length > 1 && choice("Region", state, "region", regionOptions),
-      choice("Period", state, "seconds", [[300, "5 min"], [900, "15 min"], [3600, "1 hour"]])),
-    loaded(poll("history", state, 4), (history) => trafficCharts(history, shown)),
+    heading("Metrics", "SQL traffic by the region that clients are connected to, and each node's CPU, disk and storage engine.",
+      regions.length > 1 && choice("Region", state, "region", regionOptions), periodChoice(state)),
+    loaded(poll("history", state, 4), (history) => h("div.chart-row", trafficCharts(history, shown))),
+    loaded(poll("vitals", { seconds: state.seconds }, 4), (history) => vitalCharts(history, shown.flatMap(({ nodes }) => nodes))),
   ];
 }

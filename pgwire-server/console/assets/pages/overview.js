@@ -6,6 +6,7 @@ import { poll } from "../lib/resources.js";
 import { sum } from "../lib/values.js";
 import { loadCluster } from "../model/cluster.js";
 import { loadProblems } from "../model/problems.js";
+import { nodeLink } from "../ui/links.js";
 import { clusterMap } from "../ui/map.js";
 import { problemList } from "../ui/problem-list.js";
 import { column, numberColumn, table, tableState } from "../ui/table.js";
@@ -15,7 +16,7 @@ import { badge, facts, heading, loaded, notice, panel } from "../ui/widgets.js";
 const nodeTable = tableState();
 
 const NODE_COLUMNS = [
-  column("Node", "id"),
+  column("Node", "id", (node) => nodeLink(node.id)),
   column("Status", "status", (node) => badge(node.status, node.tone)),
   column("SQL address", "address"),
   column("Region", "region"),

@@ -5,6 +5,8 @@ import * as format from "../lib/format.js";
 import { pollQuery } from "../lib/resources.js";
 import { integers } from "../lib/values.js";
 import { loadCluster } from "../model/cluster.js";
+import { pollHotKeys } from "../ui/hot-keys.js";
+import { tableLink } from "../ui/links.js";
 import { codeColumn, column, filterInput, numberColumn, table, tableState } from "../ui/table.js";
 import { bar, choice, heading, loaded, panel } from "../ui/widgets.js";
 
@@ -51,11 +53,15 @@ function rangePanel() {
 function rangeTable({ rows }) {
   const nodes = new Map(loadCluster().data?.nodes.map((node) => [node.id, node]));
   const busiest = Math.max(...rows.map((row) => row.requests_per_second));
+  const hotKeys = Map.groupBy((pollHotKeys().data?.rows ?? []).filter((key) => key.table_id), (key) => key.range_id);
+  const busyTables = (range) => new Map(hotKeys.get(range.range_id)?.map((key) => [key.table_id, key.table_name]));
+  const links = (range) => [...busyTables(range)].slice(0, 3).map(([id, name], index) => [index > 0 && ", ", tableLink(id, name)]);
 
   return table(state, {
-    rows,
+    rows: rows.map((range) => ({ ...range, tables: [...busyTables(range).values()].join() })),
     columns: [
       column("Range", "range_id"),
+      column("Busiest tables", "tables", (range) => (range.tables ? links(range) : "–")),
       codeColumn("Start key", "start_key"),
       numberColumn("Requests/s", "requests_per_second", (rate) => bar(format.number(rate), rate, busiest)),
       column("Lease region", null, (range) => nodes.get(range.leaseholder)?.region || "–"),

@@ -29,13 +29,18 @@ const SESSION_COLUMNS = [
   column("", null, (session) => h("div.actions", isRunning(session) && cancelButton(session), terminateButton(session))),
 ];
 
-export function sessionsPage() {
-  const sessions = pollQuery("sessions", 2);
+const pollSessions = () => pollQuery("sessions", 2);
 
+export function lockWaitPanel() {
+  const sessions = pollSessions().data?.rows ?? [];
+  return panel("Lock waits", null, loaded(pollQuery("locks", 2), ({ rows }) => waitTable(rows, sessions)));
+}
+
+export function sessionsPage() {
   return [
     heading("Sessions", "Clients of all nodes, and the locks that they wait for.", filterInput(sessionState, "Filter sessions")),
-    panel("Lock waits", null, loaded(pollQuery("locks", 2), ({ rows }) => waitTable(rows, sessions.data?.rows ?? []))),
-    panel("Open sessions", null, loaded(sessions, ({ rows }) =>
+    lockWaitPanel(),
+    panel("Open sessions", null, loaded(pollSessions(), ({ rows }) =>
       table(sessionState, {
         rows: rows.filter((session) => !isConsolePoll(session)),
         columns: SESSION_COLUMNS,

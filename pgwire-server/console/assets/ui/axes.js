@@ -7,6 +7,12 @@ export function linearAxis(values) {
   return { ticks: [0, top / 2, top], position: (value) => value / top };
 }
 
+/** Linear, with round ticks in binary units. */
+export function byteAxis(values) {
+  const top = 2 ** Math.ceil(Math.log2(values.reduce((a, b) => Math.max(a, b), 2)));
+  return { ticks: [0, top / 2, top], position: (value) => value / top };
+}
+
 /** Logarithmic, in seconds, so that a failover's spike does not flatten the median. Covers at least 1 to 10 ms. */
 export function latencyAxis(values) {
   const bottom = Math.floor(Math.log10(Math.min(0.001, ...values)));

@@ -5,6 +5,7 @@ import * as format from "../lib/format.js";
 import { sum } from "../lib/values.js";
 import { roundTrip } from "../model/cluster.js";
 import { swatch } from "./chart.js";
+import { nodeLink } from "./links.js";
 import { badge, panel } from "./widgets.js";
 
 /** With more regions, or on a narrow screen, each card lists its round trips instead. */
@@ -63,7 +64,7 @@ function nodeTile(node, replicasPerCell) {
     h("i.cell", { class: index * replicasPerCell < node.leases && "lease" }));
 
   return h("div.node", { class: node.isDown && "is-down", title: node.address },
-    h("div.node-name", h("b", `Node ${node.id}`), h("span.muted", node.zone), h("span.status", { class: node.tone }, node.status)),
+    h("div.node-name", h("b", nodeLink(node.id)), h("span.muted", node.zone), h("span.status", { class: node.tone }, node.status)),
     h("div.cells", cells),
     h("small.muted", format.count(node.replicas, "replica"),
       !node.isDown && ` · ${format.count(node.leases, "lease")} · ${format.number(node.requests)} req/s`));

@@ -29,6 +29,8 @@ export function choice(label, state, field, options) {
   return h("div.choice", { role: "group", "aria-label": label }, options.map(button));
 }
 
+export const periodChoice = (state) => choice("Period", state, "seconds", [[300, "5 min"], [900, "15 min"], [3600, "1 hour"]]);
+
 /** One line for all warnings. Their causes, which follow a colon, are in its tooltip. */
 const incomplete = (warnings) =>
   h("div", { title: warnings.join("\n") },

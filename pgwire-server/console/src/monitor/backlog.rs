@@ -34,8 +34,8 @@ pub(super) struct Backlog {
 pub(super) struct KeptTraffic(BTreeMap<(u64, u64), TrafficRates>);
 
 impl KeptTraffic {
-    pub fn add(&mut self, report: &NodeReport) {
-        self.0.extend(report.traffic.clone().map(|traffic| ((report.node_id, report.unix_seconds), traffic)));
+    pub fn add(&mut self, node_id: u64, unix_seconds: u64, traffic: TrafficRates) {
+        self.0.insert((node_id, unix_seconds), traffic);
     }
 
     pub fn trim(&mut self, now_seconds: u64) {

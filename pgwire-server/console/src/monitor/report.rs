@@ -28,7 +28,7 @@ pub(super) struct NodeReport {
     pub traffic: Option<TrafficRates>,
 }
 
-/// SQL statements per second.
+/// SQL statements per second, and how the node fared meanwhile.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct TrafficRates {
     /// A cumulative histogram of successful statements, by upper bound in microseconds. `u64::MAX` is infinity.
@@ -37,6 +37,9 @@ pub(super) struct TrafficRates {
     /// Failed statements, by SQLSTATE.
     #[prost(btree_map = "string, double", tag = "2")]
     pub errors: BTreeMap<String, f64>,
+    /// See [`super::vitals`]. They are not added up. Nodes of cluster version 5 send none.
+    #[prost(float, repeated, tag = "3")]
+    pub vitals: Vec<f32>,
 }
 
 impl TrafficRates {

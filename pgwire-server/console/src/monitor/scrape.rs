@@ -32,6 +32,15 @@ impl Scrape {
         scrape
     }
 
+    pub fn seconds_since(&self, earlier: &Scrape) -> f64 {
+        (self.taken - earlier.taken).as_secs_f64()
+    }
+
+    /// NaN if there is no such series.
+    pub fn counter(&self, series: &str) -> f64 {
+        self.counters.get(series).copied().unwrap_or(f64::NAN)
+    }
+
     /// The counters that have grown. Histograms are reduced to their sum and count.
     pub fn increases_since(&self, earlier: &Scrape) -> BTreeMap<String, f64> {
         self.differences(earlier)
@@ -42,7 +51,7 @@ impl Scrape {
 
     /// `None` if no time has passed.
     pub fn traffic_since(&self, earlier: &Scrape) -> Option<TrafficRates> {
-        let seconds = Some((self.taken - earlier.taken).as_secs_f64()).filter(|seconds| *seconds > 0.0)?;
+        let seconds = Some(self.seconds_since(earlier)).filter(|seconds| *seconds > 0.0)?;
 
         let mut traffic = TrafficRates::default();
         for (series, increase) in self.differences(earlier) {

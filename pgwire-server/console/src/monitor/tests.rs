@@ -104,3 +104,71 @@ async fn a_console_fetches_what_it_is_not_sent_even_of_a_lost_region() {
     let ages = Vec::from_iter(monitors[0].reports().as_array().unwrap().iter().map(|it| it["age"].as_f64().unwrap()));
     assert_eq!(ages, [1.0, 1.0, 1.0, 1.0, 1.0, 1.0, 11.0, 11.0, 11.0]);
 }
+
+fn with_facts(unix_seconds: u64, facts: &[(&str, &str)]) -> Sample {
+    let facts = facts.iter().map(|(subject, state)| ((*subject).to_owned(), (*state).to_owned())).collect();
+    Sample { facts: vec![("schema", facts)], ..sample(1, unix_seconds, unix_seconds as u32, 0) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn charts_and_events_are_restored_from_what_was_saved() {
+    let (monitor, mut saved, mut after) = (Monitor::default(), Vec::new(), 0);
+    for (time, facts) in [(100, &[("a", "1"), ("b", "1")][..]), (105, &[("a", "2"), ("b", "1")]), (110, &[("a", "2")])]
+    {
+        monitor.record(with_facts(time, facts));
+        let (through, bytes) = monitor.save(after).await;
+        saved.push(bytes);
+        after = through;
+        advance(REPORT_INTERVAL).await;
+    }
+
+    let restarted = Monitor::default();
+    restarted.record(with_facts(200, &[("c", "1")]));
+    saved.iter().for_each(|bytes| restarted.restore(bytes).unwrap());
+    advance(REPORT_INTERVAL).await;
+
+    assert_eq!(points(&restarted, None), points(&monitor, None));
+    assert_eq!(points(&restarted, None)[1]["statements"], json!({ "r1": 1.0 }));
+    let events = restarted.events();
+    let changes = events["rows"].as_array().unwrap().iter().map(|it| json!([it["subject"], it["before"], it["after"]]));
+    assert_eq!(
+        Value::from_iter(changes),
+        json!([["Node 1", "", "started"], ["b", "1", ""], ["a", "1", "2"], ["Node 1", "", "started"]])
+    );
+}
+
+#[test]
+fn a_flood_of_changes_is_counted_and_displaces_no_other_topic() {
+    let monitor = Monitor::default();
+    for round in 1..30 {
+        let facts = (0..60).map(|table| (format!("t{table}"), round.to_string())).collect();
+        monitor.record(Sample { facts: vec![("schema", facts)], ..sample(1, 5 * round, 0, 0) });
+    }
+
+    let events = monitor.events();
+    assert_eq!(events["rows"].as_array().unwrap().len(), 501);
+    assert_eq!([&events["rows"][50]["subject"], &events["rows"][500]["after"]], ["10 more", "started"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn vitals_of_many_nodes_are_averaged_over_longer_steps() {
+    let monitors = [(); 10].map(|()| Monitor::default());
+    for step in 0..=720 {
+        for (node_id, monitor) in (0..).zip(&monitors) {
+            let cpu = 10 * (step / 2) * node_id;
+            let metrics = format!("# TYPE x counter\nmeridian_process_cpu_seconds_total {cpu}\n");
+            let report = monitor.record(Sample { node_id, unix_seconds: 5 * step, metrics, ..Sample::default() });
+            monitors[0].receive(&report).unwrap();
+        }
+        advance(REPORT_INTERVAL).await;
+    }
+
+    let all = monitors[0].vitals(Duration::MAX, 3_600, None);
+    assert_eq!(
+        [&all["step"], &all["names"][0], &all["points"][0]["nodes"]["3"][0]],
+        [&json!(10), &json!("cpu"), &json!(3.0)]
+    );
+    assert!(all["points"][0]["nodes"]["3"][1].is_null(), "a missing metric is no zero");
+    let one = monitors[0].vitals(Duration::MAX, 3_600, Some(3));
+    assert_eq!([0, 1].map(|point| one["points"][point]["nodes"]["3"][0].clone()), [0.0, 6.0]);
+}

@@ -2,10 +2,12 @@
 
 import http.client
 import json
+import random
 import re
 import ssl
 import subprocess
 import tempfile
+import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -15,7 +17,7 @@ from playwright.sync_api import Locator, expect
 from support import BINARY, TIMEOUT_SECONDS, Node, chromium, new_page
 
 MARKUP = "<u>x</u>&amp;"
-PAGES = ["Overview", "Metrics", "Ranges", "Statements", "Sessions", "Jobs", "Problems"]
+PAGES = ["Overview", "Metrics", "Bottlenecks", "Tables", "Ranges", "Statements", "Sessions", "Jobs", "Events", "Problems"]
 
 
 class ConsoleTest(unittest.TestCase):
@@ -47,7 +49,7 @@ class ConsoleTest(unittest.TestCase):
         return connection
 
     def visit(self, title: str) -> None:
-        self.page.get_by_role("link", name=title).click()
+        self.page.get_by_role("navigation").get_by_role("link", name=title).click()
         expect(self.page).to_have_title(f"{title} · Meridian")
 
     def panel(self, title: str) -> Locator:
@@ -95,9 +97,16 @@ class ConsoleTest(unittest.TestCase):
         self.page.get_by_role("row").filter(has_text="1,000").get_by_label("Details").click()
         self.shows_markup_as_text(self.page.locator(".plan"))
 
-        for title, panel in [("Sessions", "Open sessions"), ("Jobs", "Jobs"), ("Problems", "Current problems")]:
+        panels = {"Sessions": "Open sessions", "Jobs": "Jobs", "Problems": "Current problems", "Tables": "Busiest tables"}
+        for title, panel in panels.items():
             self.visit(title)
             self.shows_markup_as_text(self.panel(panel))
+        self.page.get_by_role("link", name=MARKUP).click()
+        self.shows_markup_as_text(self.panel("Indexes"))
+
+        sql.execute(f'CREATE INDEX "{MARKUP}2" ON "{MARKUP}" (note)')
+        self.visit("Events")
+        self.shows_markup_as_text(self.panel("Event log"))
 
         self.page.set_viewport_size({"width": 390, "height": 800})
         for title in PAGES:
@@ -122,6 +131,47 @@ class ConsoleTest(unittest.TestCase):
         waiting = self.pool.submit(waiter.execute, "DELETE FROM t")
         self.confirm(self.panel("Lock waits"), "End session")
         self.assertEqual(waiting.result(TIMEOUT_SECONDS).rowcount, 1)
+
+    def test_planted_bottlenecks_are_shown(self) -> None:
+        first = self.start("start-single-node", "--insecure")
+        holder, waiter, reader = (self.connect(first) for _ in range(3))
+        second = self.start("start", "--insecure", "--fault-hooks", f"--join={first.rpc}")
+        self.connect(second)
+        self.connect(self.start("start", "--insecure", f"--join={first.rpc}"))
+        holder.execute("CREATE TABLE accounts AS SELECT generate_series(1, 1000) AS id, 0 AS balance")
+        holder.execute("ALTER TABLE accounts ADD PRIMARY KEY (id)")
+        self.assertEqual(status(second, None, "/faults/disk?sync_delay_us=80000", {"": ""}), 200)
+
+        is_done = threading.Event()
+        self.addCleanup(is_done.set)
+
+        def read() -> None:
+            while not is_done.wait(0.005):
+                reader.execute("SELECT balance FROM accounts WHERE id = %s", [random.choice([77, random.randint(2, 1000)])])
+
+        self.pool.submit(read)
+        holder.execute("BEGIN; SELECT FROM accounts WHERE id = 1 FOR UPDATE")
+        waiting = self.pool.submit(waiter.execute, "UPDATE accounts SET balance = 1 WHERE id = 1")
+
+        self.page.goto(f"http://{first.http}/#/bottlenecks")
+        expect(self.panel("Nodes").get_by_role("row").filter(has_text="Node 2")).to_contain_text("slow disk")
+        expect(self.panel("Hot keys")).to_contain_text("/Table/accounts/accounts_pkey/77")
+        expect(self.panel("Lock waits")).to_contain_text("idle in transaction")
+        self.confirm(self.panel("Lock waits"), "End session")
+        waiting.result(TIMEOUT_SECONDS)
+        expect(self.panel("Conflicting transactions")).to_contain_text("UPDATE accounts SET balance = $1")
+
+        self.panel("Hot keys").get_by_role("link", name="accounts").first.click()
+        expect(self.panel("Indexes")).to_contain_text("accounts_pkey")
+        expect(self.panel("Conflicting transactions")).to_contain_text("UPDATE accounts")
+        self.visit("Ranges")
+        expect(self.panel("Hot ranges").get_by_role("link", name="accounts").first).to_be_visible()
+
+        self.visit("Overview")
+        self.panel("Cluster map").get_by_role("link", name="Node 2").click()
+        expect(self.panel("Disk sync").locator("path.line").first).to_be_attached()
+        second.kill()
+        expect(self.panel("Event log")).to_contain_text("live → no heartbeat")
 
     def test_jobs_can_be_controlled(self) -> None:
         node = self.start("start-single-node", "--insecure")

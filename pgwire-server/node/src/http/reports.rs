@@ -11,7 +11,7 @@ use kv::version::Feature;
 use meridian_console::{REPORT_INTERVAL, Sample};
 use sql::{Service, SqlNode};
 
-use super::HttpState;
+use super::{HttpState, facts};
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -46,11 +46,21 @@ pub(crate) async fn exchange_reports(state: HttpState, kv: Arc<kv::Node>, sql: S
     let admin = kv.admin();
     let now = || Duration::from_nanos(kv.hlc().interval().latest_ns);
     let step = REPORT_INTERVAL.as_secs();
+    let mut catalog_version = None;
     loop {
         // Rounded, because a timer may fire slightly early by the wall clock.
         let unix_seconds = (now() + REPORT_INTERVAL / 2).as_secs() / step * step;
         let Ok(observation) = state.observe().await else { return };
-        let members = admin.nodes().into_iter().filter(|node| node.membership != Membership::Decommissioned);
+        let (nodes, catalog) = (admin.nodes(), sql.catalog());
+        let health = observation.problem().map_or("ok", |(status, _)| status);
+        let mut facts =
+            vec![("node", facts::nodes(&nodes, kv.node_id(), health)), ("setting", facts::settings(&*admin))];
+        if catalog_version.replace(catalog.version) != Some(catalog.version) {
+            facts.push(("schema", facts::schema(&catalog)));
+        }
+        drop(catalog);
+
+        let members = nodes.into_iter().filter(|node| node.membership != Membership::Decommissioned);
         let regions = BTreeMap::from_iter(members.map(|node| {
             (node.descriptor.node_id, node.descriptor.locality.tier("region").unwrap_or_default().to_owned())
         }));
@@ -62,6 +72,7 @@ pub(crate) async fn exchange_reports(state: HttpState, kv: Arc<kv::Node>, sql: S
             problem: observation.problem().map(|(status, reason)| (status.to_owned(), reason.to_owned())),
             metrics: state.metrics.render(super::readings(&state, observation)),
             round_trip_seconds: round_trips(&kv, &regions),
+            facts,
         }));
 
         let recipients = match admin.cluster_version() {

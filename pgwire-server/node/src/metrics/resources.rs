@@ -1,4 +1,4 @@
-//! Metrics of memory, disk and certificates.
+//! Metrics of CPU, memory, disk and certificates.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -8,6 +8,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use raft_groups::disk::Dir;
 
+use super::process::ProcessMetrics;
 use super::sync_latency::SyncLatency;
 
 type ByteGauge = Gauge<u64, AtomicU64>;
@@ -22,6 +23,7 @@ pub struct ResourceMetrics {
     disk_capacity: ByteGauge,
     disk_full: Gauge,
     log_syncs: SyncLatency,
+    process: ProcessMetrics,
     expiry: Family<[(&'static str, &'static str); 1], Gauge>,
 }
 
@@ -42,6 +44,7 @@ impl ResourceMetrics {
             self.disk_full.clone(),
         );
         self.log_syncs.register(registry);
+        self.process.register(registry);
         registry.register(
             "certificate_expiry_timestamp_seconds",
             "Unix time at which the first of the loaded certificates in ca.crt or node.crt expires",
@@ -65,6 +68,7 @@ impl ResourceMetrics {
     }
 
     pub(super) fn set(&self, sql_memory_bytes: usize, is_disk_full: bool, disk_capacity_bytes: u64) {
+        self.process.read();
         self.disk_capacity.set(disk_capacity_bytes);
         self.sql_memory.set(sql_memory_bytes as u64);
         self.disk_full.set(is_disk_full.into());

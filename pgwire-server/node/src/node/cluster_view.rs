@@ -16,8 +16,8 @@ use kv::version::Feature;
 use kv::zone::Zone;
 use sql::catalog::locks::{LockReport, NodeLocks};
 use sql::{
-    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, Peer, PeerHandler, PeerNetwork,
-    RangeView, SettingView, SqlError,
+    CheckView, ClockView, ClusterView, ConformanceView, DecisionView, HotKeyReport, NodeView, Peer, PeerHandler,
+    PeerNetwork, RangeView, SettingView, SqlError,
 };
 
 use super::NodeTime;
@@ -52,6 +52,18 @@ impl PeerNetwork for View {
 
     fn let_pass(&self, key: &[u8], transaction: kv::api::TxnId) -> bool {
         self.0.upgrade().is_some_and(|admin| admin.let_pass(key, transaction))
+    }
+
+    fn own_hot_keys(&self, node_id: u64) -> Vec<HotKeyReport> {
+        let report = |kv::store::HotKey { range_id, key, is_rest, requests_per_second, waiting }| HotKeyReport {
+            node_id,
+            range_id,
+            key: key.into(),
+            is_rest,
+            requests_per_second,
+            waiting,
+        };
+        self.0.upgrade().map(|admin| admin.hot_keys()).unwrap_or_default().into_iter().map(report).collect()
     }
 
     fn own_locks(&self) -> NodeLocks {

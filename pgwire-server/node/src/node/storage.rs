@@ -5,6 +5,7 @@
 //!   <data>/ceiling      the clock's ceiling
 //!   <data>/log/         the shared write-ahead log
 //!   <data>/engine/      the storage engine
+//!   <data>/console/     the console's charts and events
 //!   <data>/encryption   in an encrypted store: the ID of its key
 //! ```
 //!

@@ -77,6 +77,7 @@ pub fn convert(
         return Err(error);
     }
 
+    crate::http::history_file::discard(path)?;
     switch::commit(path)?;
     report(Progress::Switching);
     Ok(switch::finish(path)?)

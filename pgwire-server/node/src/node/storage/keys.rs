@@ -59,6 +59,7 @@ pub(super) fn adopt(data: &OsDir, store: &StoreOptions) -> Result<()> {
         let engine = data.subdirectory(ENGINE)?;
         let files = if has_engine { engine.subdirectory(ROCKSDB_DIRECTORY)? } else { engine };
 
+        crate::http::history_file::discard(data.path())?;
         kv_encryption::rotate(data, &files, &log_dir(data, None)?, previous, key)?;
     }
     Ok(())

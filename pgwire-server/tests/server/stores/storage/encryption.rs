@@ -89,7 +89,11 @@ async fn a_conversion_encrypts_and_decrypts_a_store() -> Result<()> {
     ensure!(!files_with_marker(data)?.is_empty(), "the search cannot find the marker");
     check_refused(data, &with_key, "its store is not encrypted").await?;
 
+    // The console saves the names of tables, though not within a test's few seconds.
+    std::fs::create_dir_all(data.join("console"))?;
+    std::fs::write(data.join("console/history"), MARKER)?;
     convert(data, &with_key).await?;
+    assert!(!data.join("console").exists());
     check_contents(data, &with_key, &expected).await?;
     assert_eq!(files_with_marker(data)?, [] as [PathBuf; 0]);
 
