@@ -63,6 +63,11 @@ impl CheckLimits {
         needed.unwrap_or(0).clamp(DERIVED_RATE.0, DERIVED_RATE.1)
     }
 
+    /// The lowest rate of any node.
+    pub fn slowest_rate(&self) -> u64 {
+        Some(self.cluster.get().check_bytes_a_second).filter(|rate| *rate > 0).unwrap_or(DERIVED_RATE.0)
+    }
+
     /// How many bytes to read at a time: so few that the next pause is short, and that a changed bound counts soon.
     pub fn step_bytes(&self) -> u64 {
         (self.bytes_a_second() / 4).clamp(STEP_BYTES.0, STEP_BYTES.1)

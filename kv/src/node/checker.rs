@@ -230,7 +230,7 @@ impl Shared {
     }
 
     fn time_to_check(&self, bytes: u64) -> Duration {
-        let rate = self.store.check_limits().bytes_a_second();
+        let rate = self.store.check_limits().slowest_rate();
         UNKNOWN_PATIENCE + SLOWNESS_MAX * Duration::from_secs_f64(bytes as f64 / rate as f64)
     }
 

@@ -17,8 +17,8 @@ use crate::api::{
 use crate::keys;
 use crate::liveness::NODE_ID_COUNTER;
 use crate::message::{
-    ClockReading, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind, NodeRequest,
-    NodeRequestKind, Pong,
+    ClockReading, Discover, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind,
+    NodeRequest, NodeRequestKind, Pong,
 };
 use crate::router::span_of;
 
@@ -53,10 +53,7 @@ impl Handler for KvHandler {
             NodeRequestKind::Join(join) => node.let_in(join).await.map_or_else(failed, NodeAnswerKind::Joined),
             NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
             NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
-            NodeRequestKind::Discover(asked) if asked.only_first_range => {
-                NodeAnswerKind::Known(Known { first_range: node.router.first_range(), ..Known::default() })
-            }
-            NodeRequestKind::Discover(_) => NodeAnswerKind::Known(node.known()),
+            NodeRequestKind::Discover(asked) => NodeAnswerKind::Known(node.discovered(asked)),
             NodeRequestKind::Announce(announce) => {
                 node.meet(&announce.node).await;
                 NodeAnswerKind::Known(node.known())
@@ -188,6 +185,13 @@ impl Shared {
                 u64::try_from(counter.value).map_err(|_| KvError::invalid("a counter of IDs is negative"))
             }
             _ => Err(KvError::invalid("the counter was answered with something else")),
+        }
+    }
+
+    fn discovered(&self, asked: Discover) -> Known {
+        match asked.only_first_range {
+            true => Known { first_range: self.router.first_range(), ..Known::default() },
+            false => self.known(),
         }
     }
 

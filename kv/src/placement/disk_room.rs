@@ -10,7 +10,7 @@ pub enum DiskRoom {
     /// At least 7.5 % is free, or the disk's size is unknown.
     #[default]
     Ample,
-    /// At least 5 % is free. Replicas stay, but none is moved here from a disk with more room.
+    /// At least 5 % is free. Replicas stay, but only a fuller disk moves any here.
     Low,
     /// Replicas move away to disks with ample room.
     Scarce,
@@ -31,7 +31,9 @@ impl DiskRoom {
         // A replica that is there may itself have taken the room. Giving it up for that would repeat forever.
         match (self, to) {
             (DiskRoom::Scarce, DiskRoom::Ample) => 1,
-            (DiskRoom::Scarce, DiskRoom::Low) if is_there => 1,
+            (DiskRoom::Scarce, _) if is_there => 1,
+            // It could fill the disk, which would then shed it.
+            (DiskRoom::Low, DiskRoom::Low) if !is_there => -1,
             (from, to) if to > from && !is_there => -1,
             _ => 0,
         }

@@ -483,7 +483,7 @@ fn replicas_leave_a_nearly_full_disk_and_avoid_a_filling_one() {
         ([Ample; 5], Action::Move { node: 4, replaces: 2 }),
         ([Scarce; 5], Action::Move { node: 4, replaces: 2 }),
         ([Ample, Ample, Ample, Low, Ample], Action::Nothing),
-        ([Ample, Ample, Low, Low, Ample], Action::Move { node: 4, replaces: 3 }),
+        ([Ample, Ample, Low, Low, Ample], Action::Nothing),
         ([Ample, Ample, Scarce, Scarce, Ample], Action::Move { node: 5, replaces: 3 }),
     ] {
         assert_eq!(action(&whole, &nodes(rooms)), expected, "{rooms:?}");
