@@ -34,12 +34,14 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
             "SELECT {TABLE_COLUMNS} FROM pg_catalog.pg_stat_user_tables \
              ORDER BY seq_scan + coalesce(idx_scan, 0) + n_tup_ins DESC, relname LIMIT 500"
         ),
-        "table" => with_id(&format!(
-            "SELECT {TABLE_COLUMNS}, pg_catalog.pg_total_relation_size(relid) AS bytes \
-             FROM pg_catalog.pg_stat_user_tables WHERE relid ="
-        ))?,
+        "table" => with_id(&format!("SELECT {TABLE_COLUMNS} FROM pg_catalog.pg_stat_user_tables WHERE relid ="))?,
+        // Sizes are found by reading parts of the table, so they are asked for rarely.
+        "table-size" => with_id(
+            "SELECT pg_catalog.pg_table_size(relid) AS row_bytes, pg_catalog.pg_indexes_size(relid) AS index_bytes \
+             FROM pg_catalog.pg_stat_user_tables WHERE relid =",
+        )?,
         "table-indexes" => with_id(
-            "SELECT indexrelname, idx_scan, idx_tup_read, pg_catalog.pg_relation_size(indexrelid) AS bytes, \
+            "SELECT indexrelname, idx_scan, idx_tup_read, \
              pg_catalog.pg_get_indexdef(indexrelid) AS definition FROM pg_catalog.pg_stat_user_indexes WHERE relid =",
         )?,
         "sessions" => "SHOW SESSIONS".to_owned(),

@@ -43,7 +43,14 @@ async fn pages_and_queries_are_served() -> Result<()> {
 
     let token = log_in(&node, "postgres", "").await?;
     let plain = ["hot-ranges", "ranges", "unavailable-ranges", "sessions", "locks", "jobs"].map(|name| (name, ""));
-    let more = [("hot-keys", ""), ("conflicts", ""), ("tables", ""), ("table", "1"), ("table-indexes", "1")];
+    let more = [
+        ("hot-keys", ""),
+        ("conflicts", ""),
+        ("tables", ""),
+        ("table", "1"),
+        ("table-indexes", "1"),
+        ("table-size", "1"),
+    ];
     for (name, argument) in plain.into_iter().chain(more).chain([("range-decisions", "1"), ("statements", "calls")]) {
         let (status, response) = query(&node, &token, name, argument).await?;
         assert_eq!(status, 200, "{name}: {response}");

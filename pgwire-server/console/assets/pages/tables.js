@@ -26,7 +26,6 @@ const TABLE_COLUMNS = [
 const INDEX_COLUMNS = [
   column("Index", "indexrelname"),
   codeColumn("Definition", "definition"),
-  numberColumn("Size", "bytes", format.bytes),
   numberColumn("Scans", "idx_scan"),
   numberColumn("Entries read", "idx_tup_read"),
 ];
@@ -46,10 +45,11 @@ export const tablePage = (id) =>
     return [
       heading(row.relname, `Schema ${row.schemaname}`),
       panel("Summary", null, h("div.padded", facts({
-        Size: format.bytes(row.bytes),
         ...Object.fromEntries(COUNTS.map(([title, field]) => [title, format.number(row[field])])),
         Analyzed: format.dateTime(row.last_analyze),
       }))),
+      panel("Size", "Measured every ten minutes", loaded(pollQuery("table-size", 600, id), ({ rows: [size] }) =>
+        h("div.padded", facts({ Rows: format.bytes(size?.row_bytes), Indexes: format.bytes(size?.index_bytes) })))),
       panel("Indexes", null, loaded(pollQuery("table-indexes", 10, id), ({ rows }) =>
         table(indexState, { rows, columns: INDEX_COLUMNS, emptyText: "The table has no indexes." }))),
       hotKeys,

@@ -16,13 +16,18 @@ pub(super) struct Progress {
     through_seconds: Option<u64>,
     /// For each node, the time through which its traffic is known to be complete.
     complete: BTreeMap<u64, u64>,
+    /// The ring under which that was found.
+    ring: Ring,
     rounds: usize,
 }
 
 impl Progress {
     /// Whom to ask for what.
-    fn requests(&self, ring: &Ring, local_node: u64, settled_seconds: u64) -> Vec<(u64, BacklogRequest)> {
+    fn requests(&mut self, ring: &Ring, local_node: u64, settled_seconds: u64) -> Vec<(u64, BacklogRequest)> {
         let mut asked = Vec::new();
+        if self.ring != *ring {
+            (self.ring, self.complete) = (ring.clone(), BTreeMap::new());
+        }
         for node_id in ring.nodes() {
             let keepers = ring.keepers_of(node_id);
             let is_heard = node_id == local_node || keepers.contains(&local_node);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(super) const KEEPERS: usize = 2;
 
 /// The nodes in a circle, in which regions alternate. A node sends its reports to those that follow it.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Ring(Vec<u64>);
 
 impl Ring {
