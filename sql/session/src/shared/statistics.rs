@@ -38,10 +38,10 @@ const TERM_STATISTICS: Feature = Feature::v6("statistics of an inverted index");
 pub(super) fn start(shared: &Arc<Shared>) {
     let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
     shared.tasks.spawn("statistics", async move {
-        let mut due_since = BTreeMap::new();
+        let (mut due_since, mut failed_at) = (BTreeMap::new(), BTreeMap::new());
         while let Some(shared) = node.upgrade() {
             shared.prune_counters();
-            if let Err(error) = shared.refresh_statistics(&mut due_since).await {
+            if let Err(error) = shared.refresh_statistics(&mut due_since, &mut failed_at).await {
                 tracing::debug!(%error, "the statistics were not refreshed");
             }
             drop(shared);
@@ -63,18 +63,23 @@ impl Shared {
         );
     }
 
-    async fn refresh_statistics(&self, due_since: &mut BTreeMap<u32, Timestamp>) -> Result<(), SqlError> {
+    async fn refresh_statistics(
+        &self,
+        due_since: &mut BTreeMap<u32, Timestamp>,
+        failed_at: &mut BTreeMap<u32, Timestamp>,
+    ) -> Result<(), SqlError> {
         self.manager.poll_statistics().await?;
         let (now, oldest, catalog) = (self.database.now()?, self.manager.oldest_snapshot(), self.manager.current());
         let (former, mut due) = (std::mem::take(due_since), Vec::new());
         let nodes = self.manager.reporting_nodes();
+        failed_at.retain(|_, at| now < at.plus(PAUSE));
         for (id, modified) in catalog.statistics.modified() {
             let table = catalog.table(id).filter(|table| !catalog.is_temporary(table.schema_id));
             let known = table.and_then(|table| catalog.statistics.of(table));
             let (rows, taken_ns) = known.map_or((0, 0), |known| (known.rows, known.taken_ns));
             let due_at = table.map_or(0, |table| changes_until_due(table, rows));
             let report_at = if nodes > 1 { due_at.div_ceil(2 * nodes) } else { due_at };
-            if modified < report_at || now.minus(PAUSE).wall_ns < taken_ns {
+            if modified < report_at || now.minus(PAUSE).wall_ns < taken_ns || failed_at.contains_key(&id) {
                 continue;
             }
 
@@ -105,6 +110,7 @@ impl Shared {
                 self.analyze(&self.resources.apart, table.clone(), self.database.now()?.minus(LAG), None).await
             {
                 tracing::info!(%error, table = table.name, "automatic ANALYZE failed");
+                failed_at.insert(table.id, self.database.now()?);
                 // Its changes were taken from the counts, and it is still due.
                 let rows = catalog.statistics.of(table).map_or(0, |known| known.rows);
                 catalog.statistics.count_modified(table.id, changes_until_due(table, rows) as usize);
