@@ -6,7 +6,8 @@
 //!
 //! One machine cannot show throughput growing, so every node gets the same load, and work is counted instead: messages and
 //! requests in the simulator, CPU time with real processes. The load is far below what a real node serves, and the threshold for
-//! splits is lowered in proportion. Placement is otherwise automatic.
+//! splits is lowered in proportion. Placement is otherwise automatic, but at such a load it balances leases mostly
+//! by their number.
 
 mod chart;
 mod load;
@@ -37,7 +38,7 @@ pub struct ScaleArguments {
     /// The time from the start of one of a client's transactions to the next.
     #[arg(long, default_value = "1s", value_parser = parse_duration)]
     pace: Duration,
-    /// How long the load runs before it is measured.
+    /// How long the load runs before it is measured. Request counts are moving averages, and need two minutes.
     #[arg(long, default_value = "4m", value_parser = parse_duration)]
     warmup: Duration,
     /// How long it is measured.
