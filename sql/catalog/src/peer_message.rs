@@ -28,7 +28,7 @@ pub enum Question {
     /// Give the session of this process ID a signal.
     #[serde(rename = "Signal")]
     Signal(u32, Signal),
-    /// There are new notifications in the queue.
+    /// There are new notifications in the queue. Do you want to hear of further ones?
     #[serde(rename = "Nudge")]
     Nudge,
     /// There is a newer catalog.
@@ -67,6 +67,9 @@ pub enum Question {
     /// In the queue of this key, let this transaction pass the earlier waiters. Since cluster version 6.
     #[serde(rename = "LetPass")]
     LetPass(Vec<u8>, [u8; 16]),
+    /// A node that has declined nudges has listeners now. Since cluster version 6.
+    #[serde(rename = "Listening")]
+    Listening,
 }
 
 /// Asks a node to reach a catalog version, and whether its older transactions block some locks.

@@ -4,7 +4,7 @@
 //!   pg_stat_activity, SHOW SESSIONS ─▶ all nodes at once ──────────────▶ what they answer in time, and a WARNING for each other one
 //!   pg_cancel_backend(pid), …       ─▶ the node that the process ID names
 //!   an error about a conflict       ─▶ all that live, until one runs the transaction
-//!   a commit that has notified      ─▶ all that live, whose answers do not matter
+//!   a commit that has notified      ─▶ all that live and may have listeners
 //!   a new catalog version           ─▶ all that have a catalog lease
 //!   a flow of a query ─▶ the leaseholder of its keys
 //! ```
@@ -18,12 +18,14 @@ mod catalog;
 mod diagnostics;
 mod hot_keys;
 mod locks;
+mod nudges;
 mod sequences;
 mod service;
 mod statistics;
 mod time_zones;
 
 pub use hot_keys::HotKeyReport;
+pub use nudges::Listening;
 pub use service::{FlowId, Service};
 pub use time_zones::NodeTimeZoneRules;
 
@@ -42,7 +44,6 @@ use sql_catalog::peer_message::{Answer, Question, SessionReport, Signal, decode,
 use sql_context::activity::{Activity, Sessions, is_process_of};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use tokio::sync::Notify;
 use txn::TxnId;
 
 /// How long a node that lives has for its answer.
@@ -125,7 +126,7 @@ pub struct Peers {
     sessions: Arc<Sessions>,
     manager: Arc<CatalogManager>,
     tasks: clock::Tasks,
-    nudge: Notify,
+    nudges: nudges::Nudges,
     services: Mutex<service::Services>,
 }
 
@@ -144,7 +145,7 @@ impl Peers {
             sessions,
             manager,
             tasks,
-            nudge: Notify::new(),
+            nudges: nudges::Nudges::default(),
             services: Mutex::default(),
         });
         let answering = Arc::downgrade(&peers);
@@ -278,19 +279,9 @@ impl Peers {
         Ok(false)
     }
 
-    /// Tells all nodes that live that there are new notifications. One that does not hear it finds them later by itself.
-    pub async fn nudge(&self) {
-        self.tell(self.all().into_iter(), &Question::Nudge).await;
-    }
-
     async fn tell(&self, peers: impl Iterator<Item = Peer>, news: &Question) {
         join_all(peers.filter(|peer| peer.is_live).map(|peer| self.ask_within(peer.node_id, news, SHORT_TIMEOUT)))
             .await;
-    }
-
-    /// Returns once this node was nudged since it last returned. For one caller at a time.
-    pub async fn nudged(&self) {
-        self.nudge.notified().await;
     }
 
     fn others(&self) -> impl Iterator<Item = Peer> {
@@ -354,10 +345,8 @@ impl Peers {
             Question::SequenceBlock { counter, revoke } => {
                 Answer::SequenceBlock(self.manager.sequence_cache.unused(counter, revoke))
             }
-            Question::Nudge => {
-                self.nudge.notify_one();
-                Answer::Told(true)
-            }
+            Question::Nudge => self.answer_nudge(),
+            Question::Listening => self.answer_listening(),
         }
     }
 }

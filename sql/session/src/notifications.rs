@@ -242,6 +242,7 @@ impl Notifications {
 
     /// The reader, which ends once nobody listens.
     async fn read_from(self: Arc<Self>, mut next: u64) {
+        let listening = self.peers.listen().await;
         let mut polled_at = self.database.now().unwrap_or_default();
         while self.reads_on(next) {
             // An entry that has been pending since the last poll may have lost its node.
@@ -262,7 +263,7 @@ impl Notifications {
                 }
                 Err(error) => tracing::info!(%error, "failed to read the notification queue; will retry"),
             }
-            let _ = tokio::time::timeout(self.poll_interval, self.peers.nudged()).await;
+            let _ = tokio::time::timeout(self.poll_interval, listening.nudged()).await;
         }
     }
 

@@ -110,6 +110,8 @@ shortcuts! {
     UnchangedPast = "unchanged-past",
     /// The notifications of several transactions move to the queue together.
     NotificationBatches = "notification-batches",
+    /// A node without listeners is not told of notifications.
+    QuietNodes = "quiet-nodes",
 
     // Routines and functions
     /// The query of a set-returning SQL function replaces its call.
@@ -290,7 +292,7 @@ shortcuts! {
     // Schema changes
     /// A change of a large table runs as a job.
     OnlineSchemaChange = "online-schema-change",
-    /// A job fills an index in checkpointed chunks.
+    /// A job fills an index, or validates a table, in checkpointed chunks.
     BackfillChunks = "backfill-chunks",
     /// A schema change reads its table in pages.
     SchemaScanPages = "schema-scan-pages",

@@ -25,7 +25,7 @@ fn peer_messages() {
 
     golden.json_variants(variants!(Signal: Probe, Cancel, CancelWith(-7), Terminate));
     golden.json_variants(variants! { Question:
-        Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Refresh { is_awaited: true },
+        Sessions, HasOpenBlock(5), WhoRuns(TXN), Signal(77, Signal::Cancel), Nudge, Listening, Refresh { is_awaited: true },
         Locks { only_contended: true }, Processes([TXN].into()),
         SequenceBlock { counter: 16_386, revoke: true }, TimeZoneRules, SyncCatalog(sync), LetPass(vec![4, 1], TXN),
     });

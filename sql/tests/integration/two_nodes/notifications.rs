@@ -202,3 +202,28 @@ fn an_entry_is_delivered_though_its_sender_stops_after_the_commit() {
         assert_eq!(heard(&listener).await, ["1"]);
     });
 }
+
+#[test]
+fn a_node_without_listeners_is_not_nudged_until_it_has_one() {
+    in_runtime(async {
+        let (one, two) = nodes().await;
+        let (mut sender, near) = (session(&one).await, listener(&one).await);
+        let mut notify = async |payload: &str| {
+            for payload in [payload, "end"] {
+                run(&mut sender, &format!("NOTIFY c, '{payload}'")).await.expect("sent");
+                assert!(payload != "end" || heard(&near).await.len() == 1);
+            }
+        };
+        notify("declined").await;
+
+        // Any question to the second node would now show.
+        support::LOST_AFTER_ANSWER.set(Some(2));
+        notify("unheard").await;
+        assert_eq!(support::UNREACHABLE_PEER.take().is_none(), shortcuts::Shortcut::QuietNodes.is_enabled());
+        support::LOST_AFTER_ANSWER.set(None);
+
+        let far = listener(&two).await;
+        notify("heard").await;
+        assert_eq!(heard(&far).await, ["heard"]);
+    });
+}
