@@ -16,7 +16,7 @@ use sql_destination::Destination;
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 /// How many units of work a lane runs at a time, for all jobs together.
-pub(crate) const LANE_WIDTH: usize = 2;
+pub const LANE_WIDTH: usize = 2;
 
 /// The buffers of a node's backups, restores and verifications.
 pub struct Buffers {

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use golden::samples::*;
 use txn::{Export, ExportPosition, Span, Timestamp};
 
-use crate::dispatch::{TaskReply, probe_for};
 use crate::export::{ExportTask, WrittenFiles};
 use crate::file::{self, Defect};
 use crate::job::state::{BackupPayload, BackupState};
@@ -86,10 +85,6 @@ fn tasks() {
             read_timestamp: TIMESTAMP, since_max: TIMESTAMP,
         }
         WrittenFiles { files: vec![DataFile::default()], history_start: TIMESTAMP }
-        TaskReply {
-            response: blob(), sqlstate: Some("58000".into()), message: "m".into(), detail: Some("d".into()),
-            hint: Some("h".into()),
-        }
         Piece {
             span: Span { start: blob(), end: blob() }, raw_bytes: U64, entries: U64, timestamp: TIMESTAMP,
             layers: vec![LayerFiles::default()],
@@ -126,11 +121,6 @@ fn jobs() {
     golden.text("draft manifest", &payload.draft_name(1));
     let payload = golden.json("BackupPayload", payload);
     golden.json("BackupPayload, verifying", BackupPayload { verifies_restore: true, ..payload });
-}
-
-#[test]
-fn a_probe_is_a_zero_and_the_hash_of_its_task() {
-    assert_eq!(probe_for(b"")[..], *b"\x00\x2d\x06\x80\x05\x38\xd3\x94\xc2");
 }
 
 #[test]

@@ -18,7 +18,7 @@ use async_methods::async_methods;
 use futures::future::BoxFuture;
 use sql_destination::Patience;
 use sql_error::SqlError;
-use sql_execute::peers::Service;
+use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobKind};
 
 pub use self::proof::TrialPlanner;
@@ -29,14 +29,14 @@ use crate::manifest::Manifest;
 use crate::mutation::{self, Mutant};
 use crate::node::Node;
 use crate::store::Store;
-use crate::{counters, dispatch, export, plan};
+use crate::{counters, export, plan};
 
 /// The `job_type` of backups.
 pub const JOB_KIND: &str = "BACKUP";
 
 /// Makes a node run BACKUP jobs and their tasks.
 pub fn register(node: &Arc<Node>, planner: TrialPlanner) {
-    dispatch::serve(node, Service::Backup, export::run);
+    serve_tasks(&node.resources, Service::Backup, node, export::run);
     node.jobs.register(JOB_KIND, Arc::new(BackupJobs { node: Arc::downgrade(node), planner }));
 }
 

@@ -23,7 +23,6 @@ mod buffers;
 mod chain;
 mod collection;
 mod counters;
-mod dispatch;
 mod export;
 mod file;
 #[cfg(test)]
@@ -49,10 +48,9 @@ mod snapshot;
 mod standalone;
 mod store;
 
-pub use buffers::Buffers;
+pub use buffers::{Buffers, LANE_WIDTH};
 pub use chain::{Chain, LATEST};
 pub use collection::list;
-pub use dispatch::{Dispatcher, serve};
 pub use file::has_plaintext;
 pub use job::{JOB_KIND, TrialPlanner, register};
 pub use last_success::last_success_ns;

@@ -16,6 +16,7 @@
 
 mod catalog;
 mod diagnostics;
+mod dispatch;
 mod hot_keys;
 mod locks;
 mod nudges;
@@ -24,6 +25,7 @@ mod service;
 mod statistics;
 mod time_zones;
 
+pub use dispatch::{Dispatcher, serve_tasks};
 pub use hot_keys::HotKeyReport;
 pub use nudges::Listening;
 pub use service::{FlowId, Service};

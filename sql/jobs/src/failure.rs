@@ -19,7 +19,7 @@ pub(crate) fn is_transient(error: &SqlError) -> bool {
 
 /// The fields of a [`SqlError`] that reach the client, except its position: a job parses no statement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct StoredError {
+pub struct StoredError {
     #[serde(rename = "sqlstate")]
     sqlstate: String,
     /// Whether a routine chose the SQLSTATE.

@@ -179,7 +179,11 @@ impl Job {
         {
             return Ok(());
         }
-        Err(SqlError::new(code::ADMIN_SHUTDOWN, format!("job {} was interrupted", self.id())))
+        Err(self.interruption())
+    }
+
+    pub(crate) fn interruption(&self) -> SqlError {
+        SqlError::new(code::ADMIN_SHUTDOWN, format!("job {} was interrupted", self.id()))
     }
 
     /// Writes the record even if it is unchanged: unlike a read, a write fences at every isolation level.

@@ -42,6 +42,7 @@ mod worker;
 
 pub use cluster::JobCluster;
 pub use control::JobCommand;
+pub use failure::StoredError;
 pub use job::{Job, JobKind};
 pub use ownership::{cancel, lock, set_owner};
 pub use progress::{Progress, SpanSet};

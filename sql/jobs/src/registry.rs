@@ -16,7 +16,7 @@ use txn::{Database, Span, Timestamp, Transaction};
 use crate::cluster::JobCluster;
 use crate::control::JobCommand;
 use crate::failure::is_transient;
-use crate::job::{JobKind, PROTECTION_LIFETIME, PROTECTION_SLACK};
+use crate::job::{Job, JobKind, PROTECTION_LIFETIME, PROTECTION_SLACK};
 use crate::record::{JobId, JobRecord, JobStatus, NewJob};
 use crate::store;
 use crate::worker::{JobCounts, POLL_INTERVAL, Worker};
@@ -80,6 +80,22 @@ impl Jobs {
         store::write(transaction, &mut record).await?;
         transaction.put(store::key(store::PAYLOAD, id), store::encode(&job.payload)?).await?;
         Ok(id)
+    }
+
+    /// Runs a task for a claim that any node may hold. The task is dropped soon after the claim stops working.
+    ///
+    /// # Errors
+    /// The task's; 57P01 if the claim does not hold.
+    pub async fn assist<T, F>(&self, id: JobId, epoch: u64, task: impl FnOnce(Job) -> F) -> Result<T, SqlError>
+    where
+        F: Future<Output = Result<T, SqlError>>,
+    {
+        let job = self.worker.join(id, epoch).await?;
+        tokio::select! {
+            biased;
+            () = self.worker.claim_ends(&job) => Err(job.interruption()),
+            result = contained_async(0, Box::pin(task(job.clone()))) => result,
+        }
     }
 
     /// Gives a job a protected timestamp in the transaction that creates it, so that a late start loses no history.

@@ -18,7 +18,7 @@ use sql_error::stack::contained_async;
 use sql_error::{SqlError, code};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use txn::{Database, LockStrength};
+use txn::{Database, LockStrength, Transaction};
 
 use crate::cluster::JobCluster;
 use crate::failure::is_transient;
@@ -128,16 +128,44 @@ impl Worker {
             record.started_ns.get_or_insert(transaction.read_timestamp().wall_ns);
             store::write(&transaction, &mut record).await?;
 
-            let payload = transaction.get(store::key(store::PAYLOAD, id), LockStrength::None).await?;
-            let job = Job {
-                database: self.database.clone(),
-                cluster: self.cluster.clone(),
-                claimed: Arc::new(record),
-                payload: payload.ok_or_else(|| SqlError::internal(format!("job {id} has no payload")))?,
-            };
-            Ok(Some((job, kind)))
+            Ok(Some((self.job_of(&transaction, record).await?, kind)))
         })
         .await
+    }
+
+    /// The claim with this epoch, if it is running on any node.
+    pub async fn join(&self, id: JobId, epoch: u64) -> Result<Job, SqlError> {
+        store::transact(&self.database, |transaction| async move {
+            transaction.set_non_blocking(true);
+            let job = self.job_of(&transaction, store::read(&transaction, id, LockStrength::None).await?).await?;
+            let is_running = job.epoch() == epoch && job.claimed.status == JobStatus::Running;
+            if is_running { Ok(job) } else { Err(job.interruption()) }
+        })
+        .await
+    }
+
+    async fn job_of(&self, transaction: &Transaction, record: JobRecord) -> Result<Job, SqlError> {
+        let payload = transaction.get(store::key(store::PAYLOAD, record.id), LockStrength::None).await?;
+        Ok(Job {
+            database: self.database.clone(),
+            cluster: self.cluster.clone(),
+            payload: payload.ok_or_else(|| SqlError::internal(format!("job {} has no payload", record.id)))?,
+            claimed: Arc::new(record),
+        })
+    }
+
+    /// Returns when a claim has stopped working.
+    pub async fn claim_ends(&self, job: &Job) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            if self.has_ended(job).await {
+                return;
+            }
+        }
+    }
+
+    async fn has_ended(&self, job: &Job) -> bool {
+        store::get(&self.database, job.id()).await.is_ok_and(|record| job.check_claim(&record).is_err())
     }
 
     /// Returns when the claim should stop working. Safety does not depend on this, but on [`Job::verify`].
@@ -149,7 +177,7 @@ impl Worker {
             }
 
             let _ = timeout(POLL_INTERVAL, changed).await;
-            if store::get(&self.database, job.id()).await.is_ok_and(|record| job.check_claim(&record).is_err()) {
+            if self.has_ended(job).await {
                 return;
             }
         }

@@ -35,7 +35,7 @@ use sql_context::activity::Sessions;
 use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::detached::DetachedSessions;
-use sql_execute::peers::Service;
+use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobKind};
 
 use self::attempt::Attempt;
@@ -47,7 +47,7 @@ pub const JOB_KIND: &str = "RESTORE";
 
 /// Makes a node run RESTORE jobs and their tasks.
 pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
-    sql_backup::serve(node, Service::Restore, copy::run_task);
+    serve_tasks(&node.resources, Service::Restore, node, copy::run_task);
     node.jobs
         .register(TRIAL_KIND, Arc::new(trial::TrialJobs { node: Arc::downgrade(node), sessions: sessions.clone() }));
 

@@ -145,7 +145,8 @@ impl IndexBuilder {
         if first_duplicate(&self.running, &self.table, index).await?.is_some() {
             return Err(duplicate_error(index));
         }
-        self.session.serve(self.table.id, Box::pin(verify_exclusions(&self.running, &self.table, None))).await
+        let mut pages = Pages::new(&self.running, &self.table, &self.table.primary);
+        self.session.serve(self.table.id, Box::pin(verify_exclusions(&self.running, &self.table, &mut pages))).await
     }
 }
 

@@ -21,16 +21,20 @@
 
 mod backfill;
 mod checksum;
+mod chunk;
 mod conflicts;
 mod context;
 #[cfg(test)]
 mod formats;
+mod messages;
 mod payload;
 mod publisher;
 mod replay;
 mod scan_slots;
 mod stages;
+mod table_scan;
 mod validation;
+mod verifier;
 mod wait;
 
 use std::sync::Arc;
@@ -40,9 +44,10 @@ use kv_types::version::Feature;
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
 use sql_execute::detached::DetachedSessions;
+use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobId, JobKind};
 
-pub(crate) use payload::{Environment, ObjectChange, Payload};
+pub(crate) use payload::{CHUNK_TASKS, Environment, ObjectChange, Payload};
 pub use wait::wait_for_jobs;
 
 use self::context::{JobContext, Services};
@@ -50,6 +55,9 @@ use crate::context::Node;
 
 /// The `job_type` in SHOW JOBS.
 pub(crate) const JOB_KIND: &str = "SCHEMA CHANGE";
+
+/// The tasks that a node runs at a time, for all jobs together.
+const TASK_SLOTS: usize = 4;
 
 const TYPES_IN_ERRORS: Feature = Feature::v6("the data type in a job's error");
 
@@ -68,7 +76,7 @@ pub async fn keys_being_added(
 
 /// Lets the node run and adopt schema change jobs.
 pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
-    let services = Services {
+    let services = Arc::new(Services {
         database: node.database.clone(),
         cluster: node.cluster.clone(),
         manager: node.manager.clone(),
@@ -76,11 +84,15 @@ pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>,
         sessions,
         activities,
         scans: scan_slots::ScanSlots::new(),
-    };
+        task_slots: tokio::sync::Semaphore::new(TASK_SLOTS),
+        peers: node.resources.peers.clone(),
+        jobs: Arc::downgrade(&node.jobs),
+    });
+    serve_tasks(&node.resources, Service::SchemaChange, &services, table_scan::run_task);
     node.jobs.register(JOB_KIND, Arc::new(SchemaChange(services)));
 }
 
-struct SchemaChange(Services);
+struct SchemaChange(Arc<Services>);
 
 #[async_methods]
 impl JobKind for SchemaChange {

@@ -30,6 +30,9 @@ pub(crate) struct Pages<'a> {
     /// The sum of the limits of all pages so far.
     requested_bytes: usize,
     scanned: Option<&'a AtomicU64>,
+    /// The entries that were read, and how many may be.
+    entries: u64,
+    entries_max: Option<u64>,
     large_values: PageLoader,
 }
 
@@ -46,6 +49,8 @@ impl<'a> Pages<'a> {
             rest: Some(span),
             requested_bytes: 0,
             scanned: None,
+            entries: 0,
+            entries_max: None,
             large_values: PageLoader::default(),
         }
     }
@@ -53,6 +58,11 @@ impl<'a> Pages<'a> {
     /// Adds the entries that are read to a counter, if there is one.
     pub fn counted_in(self, scanned: Option<&'a AtomicU64>) -> Self {
         Pages { scanned, ..self }
+    }
+
+    /// Ends after so many entries, if the span has more.
+    pub fn limited_to(self, entries: u64) -> Self {
+        Pages { entries_max: Some(entries), ..self }
     }
 
     /// The next page as it is stored, which may be empty; `None` at the end.
@@ -72,17 +82,22 @@ impl<'a> Pages<'a> {
         rows.collect::<Result<_, _>>().map(Some)
     }
 
-    /// Like [`Pages::next`], with a row limit unless that is 0.
+    /// Like [`Pages::next`], with a row limit unless that is 0. It does not apply after [`Pages::limited_to`].
     pub async fn next_up_to(&mut self, max_rows: u64) -> Result<Option<Vec<KeyValue>>, SqlError> {
         self.read(max_rows, None).await
     }
 
     /// The next page. With `large_values`, it is of a primary index, and those are loaded.
-    pub async fn read(
+    async fn read(
         &mut self,
         max_rows: u64,
         large_values: Option<Wanted<'_>>,
     ) -> Result<Option<Vec<KeyValue>>, SqlError> {
+        let max_rows = match self.entries_max {
+            Some(entries_max) if self.entries >= entries_max => return Ok(None),
+            Some(entries_max) => entries_max - self.entries,
+            None => max_rows,
+        };
         let Some(Span { start, end }) = self.rest.take() else { return Ok(None) };
         let max_bytes = Shortcut::SchemaScanPages.next_page_bytes(PAGE_BYTES, &mut self.requested_bytes);
         let request = ScanRequest { max_rows, max_bytes, kind: ReadKind::Unverified, ..ScanRequest::over(start, end) };
@@ -92,6 +107,7 @@ impl<'a> Pages<'a> {
             None => self.running.transaction.scan(&request).await?,
         };
         self.rest = page.resume;
+        self.entries += page.rows.len() as u64;
         if let Some(scanned) = self.scanned {
             scanned.fetch_add(page.rows.len() as u64, Ordering::Relaxed);
         }
@@ -103,15 +119,16 @@ impl<'a> Pages<'a> {
         self.rest.as_ref().map(|rest| &rest.start)
     }
 
-    /// Counts the remaining entries, up to a limit.
-    pub async fn count_up_to(mut self, limit: u64) -> Result<u64, SqlError> {
-        let mut count = 0;
-        while count < limit
-            && let Some(page) = self.next_up_to(limit - count).await?
-        {
-            count += page.len() as u64;
-        }
-        Ok(count)
+    /// The number of entries that were read.
+    pub fn entries(&self) -> u64 {
+        self.entries
+    }
+
+    /// Counts the entries, up to a limit.
+    pub async fn count_up_to(self, limit: u64) -> Result<u64, SqlError> {
+        let mut pages = self.limited_to(limit);
+        while pages.next().await?.is_some() {}
+        Ok(pages.entries)
     }
 }
 

@@ -1,7 +1,6 @@
-//! Validates existing rows against new constraints. Jobs pass a counter of scanned rows, to report their progress.
+//! Validates existing rows against new constraints. The caller says which, as pages of the primary index.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use sql_catalog::{IndexDescriptor, Table};
@@ -15,15 +14,10 @@ use sql_execute::dml::rules::Rules;
 use crate::scan::Pages;
 
 /// Validates NOT NULL, and the checks that are not marked NOT VALID.
-pub(crate) async fn verify_rows(
-    running: &Running,
-    table: &Arc<Table>,
-    scanned: Option<&AtomicU64>,
-) -> Result<(), SqlError> {
+pub(crate) async fn verify_rows(running: &Running, table: &Arc<Table>, pages: &mut Pages<'_>) -> Result<(), SqlError> {
     let rules = Rules::of_valid(table, running.functions())?;
     let mut slice = TimeSlice::begin();
 
-    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         for (_, row) in rows {
             slice.give_way().await;
@@ -37,14 +31,13 @@ pub(crate) async fn verify_rows(
 pub(crate) async fn verify_exclusions(
     running: &Running,
     table: &Arc<Table>,
-    scanned: Option<&AtomicU64>,
+    pages: &mut Pages<'_>,
 ) -> Result<(), SqlError> {
     if !table.indexes.iter().any(IndexDescriptor::is_checked_afterwards) {
         return Ok(());
     }
 
     let rules = Rules::bind(table, running.functions())?;
-    let mut pages = Pages::new(running, table, &table.primary).counted_in(scanned);
     while let Some(rows) = pages.next_rows().await? {
         verify_exclusions_of(running, &rules, &rows).await?;
     }

@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, Notify};
 
 use crate::support::{in_runtime, nodes_behind, run, run_until, session};
 
+mod chunks;
 mod equivalence;
 
 const TABLE: &str = "

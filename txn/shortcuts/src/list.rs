@@ -294,6 +294,8 @@ shortcuts! {
     OnlineSchemaChange = "online-schema-change",
     /// A job fills an index, or validates a table, in checkpointed chunks.
     BackfillChunks = "backfill-chunks",
+    /// Several nodes read the chunks of a large table.
+    ParallelChunks = "parallel-chunks",
     /// A schema change reads its table in pages.
     SchemaScanPages = "schema-scan-pages",
     /// CHECK TABLE, the search for duplicates across regions and the comparison of guard tables read pages.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use sql_error::SqlError;
-use sql_execute::peers::Service;
+use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::Job;
 use tokio::time::Instant;
 use txn::ExportPosition;
 
 use super::state::{BackupPayload, BackupState};
-use crate::dispatch::Dispatcher;
+use crate::buffers::LANE_WIDTH;
 use crate::export::{ExportTask, WrittenFiles};
 use crate::manifest::Manifest;
 use crate::node::Node;
@@ -51,7 +51,7 @@ impl Coordinator<'_> {
             }
         }
 
-        let dispatcher = Dispatcher::new(self.node, Service::Backup);
+        let dispatcher = Dispatcher::new(&self.node.resources.peers, Service::Backup);
         let mut waiting = self.parts().await?;
         let mut running = FuturesUnordered::new();
         let mut unsaved = WrittenFiles::default();
@@ -62,7 +62,7 @@ impl Coordinator<'_> {
         loop {
             // After a failure the running tasks finish, so that the next attempt need not repeat them.
             while failure.is_none()
-                && running.len() < dispatcher.width()
+                && running.len() < dispatcher.node_count() * LANE_WIDTH
                 && let Some(part) = waiting.pop_front()
             {
                 running.push(export_file(&dispatcher, self.payload, part));

@@ -43,6 +43,8 @@ pub enum Service {
     ConsoleBacklog,
     /// Reports the keys with the most requests and lock waits. Nodes of cluster version 5 refuse this.
     HotKeys,
+    /// Reads chunks of tables for schema change jobs. Nodes of cluster version 5 refuse this.
+    SchemaChange,
 }
 
 impl Service {
@@ -60,6 +62,7 @@ impl Service {
             Service::NotificationUsage => [&[21], request].concat(),
             Service::ConsoleBacklog => [&[22], request].concat(),
             Service::HotKeys => [&[23], request].concat(),
+            Service::SchemaChange => [&[24], request].concat(),
         }
         .into()
     }
@@ -79,6 +82,7 @@ impl Service {
             (21, request) => (Service::NotificationUsage, request),
             (22, request) => (Service::ConsoleBacklog, request),
             (23, request) => (Service::HotKeys, request),
+            (24, request) => (Service::SchemaChange, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -140,7 +144,7 @@ impl Peers {
         let absence = match service {
             Service::Retired => "it runs a newer version",
             Service::Files => "it serves no files yet",
-            Service::Backup | Service::Restore => "it runs no jobs yet",
+            Service::Backup | Service::Restore | Service::SchemaChange => "it runs no jobs yet",
             Service::FlowSetup | Service::Statistics | Service::NotificationUsage => "it runs no queries yet",
             Service::Diagnostics | Service::HotKeys => "it is still starting",
             Service::Flow(_) => "its flow has ended",

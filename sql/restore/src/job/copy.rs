@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use prost::Message;
-use sql_backup::{Access, Dispatcher, Node, Piece, Rows, Store};
+use sql_backup::{Access, LANE_WIDTH, Node, Piece, Rows, Store};
 use sql_error::{SqlError, code};
-use sql_execute::peers::Service;
+use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::JobId;
 use tokio::time::Instant;
 use txn::Timestamp;
@@ -59,12 +59,12 @@ pub(super) async fn copy_indexes(attempt: &Attempt<'_>, state: &mut RestoreState
         split_ranges(attempt, &tasks).await;
     }
 
-    let dispatcher = Dispatcher::new(attempt.node, Service::Restore);
+    let dispatcher = Dispatcher::new(&attempt.node.resources.peers, Service::Restore);
     let mut waiting = tasks[state.copied..].iter();
     let mut running = FuturesOrdered::new();
     let mut saved_at = Instant::now();
     loop {
-        while running.len() < dispatcher.width()
+        while running.len() < dispatcher.node_count() * LANE_WIDTH
             && let Some(task) = waiting.next()
         {
             running.push_back(dispatcher.call::<u64>(&[], task));

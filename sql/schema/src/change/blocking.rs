@@ -41,7 +41,8 @@ async fn change_rows(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlErro
     let table = &Arc::new(Table::new(plan.additions()));
     if plan.validates_rows() {
         let running = ddl.running_as(Actor::CurrentUser)?;
-        ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table, None))).await?;
+        let mut pages = Pages::new(&running, table, &table.primary);
+        ddl.host.serve_alteration(&running, table.id, Box::pin(verify_rows(&running, table, &mut pages))).await?;
     }
 
     if plan.is_rewrite() {
@@ -122,6 +123,7 @@ impl<'a> Loader<'a> {
                 return Err(duplicate_error(index));
             }
         }
-        verify_exclusions(self.running, self.table, None).await
+        verify_exclusions(self.running, self.table, &mut Pages::new(self.running, self.table, &self.table.primary))
+            .await
     }
 }

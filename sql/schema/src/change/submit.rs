@@ -34,7 +34,11 @@ pub(super) async fn submit(
         return Ok(());
     }
 
-    let payload = payload(ddl, change, savepoint, plan, &changed).await?;
+    let mut payload = payload(ddl, change, savepoint, plan, &changed).await?;
+    // A sequence numbers the rows in key order. A routine may wait for locks, which only the job's own node reports.
+    payload.environment.is_parallel = dependencies.sequences.is_empty()
+        && !dependencies.has_opaque_index
+        && ddl.node.cluster.require(crate::job::CHUNK_TASKS).is_ok();
     ddl.state()?.writer = savepoint.writer.clone();
 
     // These locks wait for uncommitted changes. Later ones find the reservation.
@@ -111,6 +115,7 @@ async fn payload(
             settings: inherited_settings(&view.settings),
             transaction_micros: view.types.transaction_micros,
             chunk_rows: view.settings.integer("online_ddl_chunk_rows").unwrap_or(1) as u64,
+            is_parallel: false,
         },
         plan,
     })

@@ -1,16 +1,18 @@
 //! The inputs that all stages of a job share.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use sql_catalog::{CatalogManager, Descriptor, IndexDescriptor, SUPERUSER_OID, Table};
 use sql_context::activity::{Activity, Sessions};
 use sql_error::{SqlError, code};
 use sql_execute::detached::{DetachedOptions, DetachedSession, DetachedSessions};
+use sql_execute::peers::Peers;
 use sql_execute::{NodeSequences, Running};
-use sql_jobs::Job;
+use sql_jobs::{Job, Jobs};
 use sql_types::JsonbForm;
+use tokio::sync::Semaphore;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::payload::{Checkpoint, Payload};
@@ -31,6 +33,11 @@ pub(super) struct Services {
     pub activities: Arc<Sessions>,
     /// Limits the jobs that scan tables at the same time.
     pub scans: ScanSlots,
+    /// Limits the tasks that run at the same time. They never wait for a lock.
+    pub task_slots: Semaphore,
+    pub peers: Arc<Peers>,
+    /// It owns these services.
+    pub jobs: Weak<Jobs>,
 }
 
 /// One claimed job.

@@ -2,6 +2,7 @@
 
 use sql_catalog::TableDescriptor;
 
+use super::messages::{Checksum, Chunk, Reply, ScanProgress, Task, Verification, Work};
 use super::payload::{Checkpoint, Environment, ObjectChange, Payload, Stage};
 use crate::plan::{ChangePlan, Conversion, RowMapping};
 
@@ -16,7 +17,8 @@ fn schema_change_job() {
 
     let other = ObjectChange { id: 3, before: None, after: None, continues_sequence: true };
     let settings = vec![("TimeZone".into(), "Asia/Tokyo".into())];
-    let environment = Environment { database_id: 4, settings, transaction_micros: 5, chunk_rows: 6 };
+    let environment =
+        Environment { database_id: 4, settings, transaction_micros: 5, chunk_rows: 6, is_parallel: false };
     let payload = Payload {
         plan: golden.json("ChangePlan", plan),
         others: vec![golden.json("ObjectChange", other)],
@@ -24,7 +26,7 @@ fn schema_change_job() {
         foreign_keys: Vec::new(),
         dropped_indexes: [(7, 8)].into(),
         row_index_id: 9,
-        environment: golden.json("Environment", environment),
+        environment: golden.json("Environment", environment.clone()),
     };
     golden.json("Payload", payload);
 
@@ -36,6 +38,36 @@ fn schema_change_job() {
         backfill_timestamp: Some((1, 2)),
         change_logs: vec![3],
         base_timestamp: Some((4, 5)),
+        verification: None,
     };
-    golden.json("Checkpoint", checkpoint);
+    let checkpoint = golden.json("Checkpoint", checkpoint);
+
+    golden.json("Environment, parallel", Environment { is_parallel: true, ..environment });
+    let mut spans = sql_jobs::SpanSet::default();
+    spans.insert(&txn::Span { start: "a".into(), end: "b".into() });
+    let scan = ScanProgress { work: Work::SumRows, index_id: 1, spans, entries: 2, checksums: vec![checksum()] };
+    let verification = Some(Verification { timestamp: (6, 7), scans: vec![scan] });
+    golden.json("Checkpoint, verifying", Checkpoint { verification, ..checkpoint });
+}
+
+#[test]
+fn schema_change_tasks() {
+    let mut golden = golden::open!("schema_change_tasks");
+    golden.json_variants(golden::variants! { Work:
+        CopyRows, RekeyRows, BuildIndexes, CheckRows, CheckExclusions, LookUpParents(1), JoinParents(2), SumRows,
+        SumEntries, SumKeys,
+    });
+    let (work, start, end) = (Work::SumKeys, vec![1], vec![2]);
+    golden.json("Task", Task { job: 3, epoch: 4, work, read_timestamp: (5, 6), start, end, entries_max: 7 });
+
+    let chunk = Chunk { end: vec![1], entries: 2, checksums: vec![checksum()] };
+    let error = Box::new((&sql_error::SqlError::internal("m")).into());
+    golden.json_variants(golden::variants! { Reply: Done(chunk), Failed(error, true) });
+}
+
+/// Sums are stored, so their function must not change.
+fn checksum() -> Checksum {
+    let mut checksum = Checksum::default();
+    checksum.add(b"key", b"value");
+    checksum
 }

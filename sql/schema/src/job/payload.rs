@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use kv_types::version::Feature;
 use serde::{Deserialize, Serialize};
 use sql_catalog::{Catalog, Descriptor, ForeignKeyDescriptor};
 use sql_error::SqlError;
 use sql_jobs::Progress;
 
+use super::messages::Verification;
 use crate::plan::ChangePlan;
+
+/// Older nodes read no chunks for others, and would let garbage collection pass the timestamp of a [`Verification`].
+pub(crate) const CHUNK_TASKS: Feature = Feature::v6("a schema change on several nodes");
 
 /// Everything that the statement has decided.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,6 +65,9 @@ pub(crate) struct Environment {
     pub transaction_micros: i64,
     #[serde(rename = "chunk_rows")]
     pub chunk_rows: u64,
+    /// Whether several nodes may read chunks, in any order.
+    #[serde(rename = "is_parallel", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_parallel: bool,
 }
 
 /// The job's position, stored in its progress.
@@ -76,6 +84,9 @@ pub(super) struct Checkpoint {
     /// If set, the source's snapshot at this time stands in for the row index, which holds only the replayed rows.
     #[serde(rename = "base_timestamp", default)]
     pub base_timestamp: Option<(u64, u32)>,
+    /// How far this stage has verified the table. Stored from cluster version 6.
+    #[serde(rename = "verification", default, skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
 }
 
 /// The stages, in order. A change skips those that it does not need.
@@ -140,7 +151,7 @@ impl Checkpoint {
 
     /// The start of another stage.
     pub fn at(&self, stage: Stage) -> Checkpoint {
-        Checkpoint { stage, backfill_timestamp: None, ..self.clone() }
+        Checkpoint { stage, backfill_timestamp: None, verification: None, ..self.clone() }
     }
 
     /// Stores the checkpoint, and forgets the spans of the previous one.
@@ -155,7 +166,10 @@ impl Checkpoint {
             Stage::Validated => "waiting to publish",
             Stage::Published => "waiting for old snapshots",
         };
-        let state = serde_json::to_value(self).expect("a checkpoint contains only numbers and names");
-        *progress = Progress { phase: phase.to_owned(), state, ..Progress::default() };
+        *progress = Progress { phase: phase.to_owned(), state: self.to_value(), ..Progress::default() };
+    }
+
+    pub fn to_value(&self) -> serde_json::Value {
+        serde_json::to_value(self).expect("a checkpoint contains only numbers and names")
     }
 }

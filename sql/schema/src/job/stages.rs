@@ -8,11 +8,15 @@ use sql_error::SqlError;
 use tokio::time::Instant;
 use txn::Timestamp;
 
+use super::backfill::backfill;
+use super::checksum::verify_copy;
 use super::context::JobContext;
+use super::messages::Work;
 use super::payload::{Checkpoint, Stage};
 use super::publisher::{Publisher, Transition};
+use super::replay;
 use super::validation::{validate, validate_rows};
-use super::{backfill, replay};
+use super::verifier::Verifier;
 
 /// The number of attempts to lock the tables that give way to clients. The next one waits for as long as it takes.
 const BRIEF_ATTEMPTS: u32 = 2;
@@ -49,8 +53,11 @@ pub(super) async fn run(context: &JobContext<'_>) -> Result<(), SqlError> {
             }
             Stage::Copying | Stage::Backfilling => Box::pin(fill(context, &mut publisher, checkpoint)).await?,
             Stage::Validating => {
-                Box::pin(validate(context)).await?;
+                Box::pin(validate(context, &checkpoint)).await?;
                 context.job.checkpoint(|progress| checkpoint.at(Stage::Validated).store(progress)).await?;
+                if checkpoint.base_timestamp.is_none() {
+                    context.job.unprotect().await?;
+                }
             }
             Stage::Validated if context.payload.needs_lock() => Box::pin(switch(context, &mut publisher)).await?,
             Stage::Validated => publisher.commit(Transition::Publish, checkpoint.at(Stage::Published)).await?,
@@ -101,19 +108,23 @@ async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoin
 
     let read_timestamp = Timestamp::new(wall_ns, logical);
     if checkpoint.stage == Stage::Copying && context.skips_copy() {
-        backfill::rekey_rows(context, read_timestamp).await?;
+        backfill(context, Work::RekeyRows, context.source.primary.index_id, read_timestamp).await?;
         let next = Checkpoint { base_timestamp: checkpoint.backfill_timestamp, ..checkpoint.at(Stage::Validating) };
         return publisher.commit(Transition::NewVersion, next).await;
     }
     if checkpoint.stage == Stage::Copying {
-        backfill::copy_rows(context, read_timestamp).await?;
+        backfill(context, Work::CopyRows, context.source.primary.index_id, read_timestamp).await?;
+        Box::pin(verify_copy(context, &checkpoint, read_timestamp)).await?;
         return context.job.checkpoint(|progress| checkpoint.at(Stage::Backfilling).store(progress)).await;
     }
 
-    let built = backfill::build_indexes(context, read_timestamp).await;
+    let built = match context.derived_indexes().is_empty() {
+        true => Ok(()),
+        false => backfill(context, Work::BuildIndexes, context.payload.row_index_id, read_timestamp).await,
+    };
     if built.as_ref().is_err_and(|error| matches!(&error.code[..2], "22" | "54")) {
         // A blocking change reports a violated check before a row that cannot be indexed.
-        Box::pin(validate_rows(context, None)).await?;
+        Box::pin(validate_rows(&Verifier::new(context, None)?)).await?;
     }
     built?;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use sql_catalog::{ForeignKeyDescriptor, Table};
+use sql_context::Row;
 use sql_context::cpu::TimeSlice;
 use sql_error::SqlError;
 use sql_plan::foreign_key::plan_validation;
@@ -36,22 +37,35 @@ pub async fn verify_foreign_key(
     let mut slice = TimeSlice::begin();
 
     let mut rows = CheckRows::new(&plan, running, ReadKind::Unverified);
-    while let Some(mut page) = rows.next(PAGE_ROWS).await? {
+    while let Some(page) = rows.next(PAGE_ROWS).await? {
         slice.give_way().await;
         if let Some(scanned) = scanned {
             scanned.fetch_add(page.len() as u64, Ordering::Relaxed);
         }
-        if page.iter().any(|row| !row[..key.positions.len()].iter().any(Datum::is_null)) {
-            key.require_for_validation(running)?;
+        key.validate(running, page).await?;
+    }
+    Ok(())
+}
+
+impl ForeignKey<'_> {
+    /// Validates existing rows, which are given by their referencing columns. A further value that is not NULL says that
+    /// the parent was found.
+    ///
+    /// # Errors
+    /// As [`verify_foreign_key`].
+    pub async fn validate(&self, running: &Running, mut rows: Vec<Row>) -> Result<(), SqlError> {
+        let width = self.positions.len();
+        if rows.iter().any(|row| !row[..width].iter().any(Datum::is_null)) {
+            self.require_for_validation(running)?;
         }
 
         let mut seen = BTreeSet::new();
-        page.retain_mut(|row| row.pop().is_none_or(|parent| parent.is_null()) && seen.insert(packed(row)));
-        if let Some((_, error)) = key.violations_of(running, page).await?.into_iter().next() {
-            return Err(error);
-        }
+        rows.retain_mut(|row| {
+            let is_found = row.drain(width..).any(|parent| !parent.is_null());
+            !is_found && seen.insert(packed(row))
+        });
+        self.violations_of(running, rows).await?.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
-    Ok(())
 }
 
 fn packed(values: &[Datum]) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! Spreads the tasks of a job over the nodes.
 //!
-//! A task is a request and a response, and should take seconds. A node that seems lost may still be running its task
+//! A task is a request and a response. A node that seems lost may still be running its task
 //! when another node repeats it.
 
 use std::collections::BTreeMap;
@@ -11,15 +11,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
 use sql_error::{SqlError, code, known_sqlstate};
-use sql_execute::peers::{PeerHandler, Service};
 use sql_jobs::{Waits, waiting_for};
 use tokio_util::task::AbortOnDropHandle;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::buffers::LANE_WIDTH;
-use crate::node::Node;
+use super::{PeerHandler, Peers, Service};
+use crate::Resources;
 
-/// How long a live node may take for a task.
+/// How long a live node may take for a task, by default.
 const TASK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How often a node is asked whether it still has a task, and how long it has to answer.
@@ -33,33 +32,38 @@ const PROBE: u8 = 0;
 
 /// Asks whether a node still has this task. If not, the answer is empty. Otherwise it is the probe itself, followed by
 /// the reason why the task waits, if it does. Nodes before cluster version 6 neither send nor read the reason.
-pub(crate) fn probe_for(request: &[u8]) -> Bytes {
+fn probe_for(request: &[u8]) -> Bytes {
     std::iter::once(PROBE).chain(xxh3_64(request).to_be_bytes()).collect()
 }
 
 /// A task's response or, if it has a SQLSTATE, its error.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct TaskReply {
+struct TaskReply {
     #[prost(bytes = "bytes", tag = "1")]
-    pub response: Bytes,
+    response: Bytes,
     #[prost(string, optional, tag = "2")]
-    pub sqlstate: Option<String>,
+    sqlstate: Option<String>,
     #[prost(string, tag = "3")]
-    pub message: String,
+    message: String,
     #[prost(string, optional, tag = "4")]
-    pub detail: Option<String>,
+    detail: Option<String>,
     #[prost(string, optional, tag = "5")]
-    pub hint: Option<String>,
+    hint: Option<String>,
 }
 
-/// Makes this node run the tasks of a service. They queue for their [`Buffers`](crate::Buffers).
-pub fn serve<Task, Response, Running>(node: &Arc<Node>, service: Service, run: fn(Arc<Node>, Task) -> Running)
-where
+/// Makes this node run the tasks of a service, for as long as `node` exists. `run` must limit how many work at a time.
+pub fn serve_tasks<Node, Task, Response, Running>(
+    resources: &Resources,
+    service: Service,
+    node: &Arc<Node>,
+    run: fn(Arc<Node>, Task) -> Running,
+) where
+    Node: Send + Sync + 'static,
     Task: Message + Default + 'static,
     Response: Message + 'static,
     Running: Future<Output = Result<Response, SqlError>> + Send + 'static,
 {
-    let weak = Arc::downgrade(node);
+    let (weak, tasks) = (Arc::downgrade(node), resources.tasks.clone());
     // The probes and the waits of the tasks that are queued or running.
     let probes = Mutex::new(Vec::<Weak<(Bytes, Waits)>>::new());
 
@@ -75,11 +79,11 @@ where
         let probe = Arc::new((probe_for(&request), waits.clone()));
         probes.push(Arc::downgrade(&probe));
 
-        let node = weak.upgrade();
+        let (node, tasks) = (weak.upgrade(), tasks.clone());
         Box::pin(async move {
             let node = node.ok_or("it has stopped")?;
             let task = Task::decode_length_delimited(request).map_err(|error| error.to_string())?;
-            let running = node.resources.tasks.clone().spawn("job task", async move {
+            let running = tasks.spawn("job task", async move {
                 let _probe = probe;
                 TaskReply::new(waits.scope(Box::pin(run(node, task))).await)
             });
@@ -87,13 +91,14 @@ where
             Ok(Bytes::from(reply.encode_to_vec()))
         })
     });
-    node.resources.peers.serve(service, handler);
+    resources.peers.serve(service, handler);
 }
 
 /// Assigns the tasks of one attempt of a job.
 pub struct Dispatcher {
-    node: Arc<Node>,
+    peers: Arc<Peers>,
     service: Service,
+    timeout: Duration,
     loads: Mutex<BTreeMap<u64, Load>>,
 }
 
@@ -106,14 +111,19 @@ struct Load {
 }
 
 impl Dispatcher {
-    /// A dispatcher to the handlers that [`serve`] has installed.
-    pub fn new(node: &Arc<Node>, service: Service) -> Dispatcher {
-        Dispatcher { node: node.clone(), service, loads: Mutex::default() }
+    /// A dispatcher to the handlers that [`serve_tasks`] has installed.
+    pub fn new(peers: &Arc<Peers>, service: Service) -> Dispatcher {
+        Dispatcher { peers: peers.clone(), service, timeout: TASK_TIMEOUT, loads: Mutex::default() }
     }
 
-    /// The number of concurrent calls that keeps all nodes busy.
-    pub fn width(&self) -> usize {
-        self.live_nodes().len() * LANE_WIDTH
+    /// Allows each task this long.
+    pub fn with_timeout(self, timeout: Duration) -> Dispatcher {
+        Dispatcher { timeout, ..self }
+    }
+
+    /// The number of live nodes.
+    pub fn node_count(&self) -> usize {
+        self.live_nodes().len()
     }
 
     /// Runs a task on the least busy of the live candidates, and on the next one if that does not answer. Without
@@ -134,7 +144,7 @@ impl Dispatcher {
         while let Some(node_id) = self.assign(&mut nodes) {
             let answer = tokio::select! {
                 biased;
-                answer = self.node.resources.peers.call(node_id, self.service, request.clone(), TASK_TIMEOUT) => answer,
+                answer = self.peers.call(node_id, self.service, request.clone(), self.timeout) => answer,
                 reason = self.lost(node_id, probe_for(&request)) => Err(reason),
             };
             self.loads.lock().entry(node_id).and_modify(|load| {
@@ -172,14 +182,13 @@ impl Dispatcher {
 
         tokio::time::sleep(FIRST_PROBE_DELAY).await;
         loop {
-            let answer =
-                match self.node.resources.peers.call(node_id, self.service, probe.clone(), PROBE_INTERVAL).await {
-                    Err(reason) => return reason,
-                    Ok(answer) if answer.is_empty() && was_missing => {
-                        return "the task or its reply was lost".to_owned();
-                    }
-                    Ok(answer) => answer,
-                };
+            let answer = match self.peers.call(node_id, self.service, probe.clone(), PROBE_INTERVAL).await {
+                Err(reason) => return reason,
+                Ok(answer) if answer.is_empty() && was_missing => {
+                    return "the task or its reply was lost".to_owned();
+                }
+                Ok(answer) => answer,
+            };
             was_missing = answer.is_empty();
 
             let reason = String::from_utf8_lossy(answer.get(probe.len()..).unwrap_or_default());
@@ -192,8 +201,8 @@ impl Dispatcher {
     }
 
     fn live_nodes(&self) -> Vec<u64> {
-        let own = self.node.database.gateway();
-        let others = self.node.cluster.peers().into_iter().filter(|peer| peer.is_live && peer.node_id != own);
+        let own = self.peers.node_id;
+        let others = self.peers.network.peers().into_iter().filter(|peer| peer.is_live && peer.node_id != own);
         std::iter::once(own).chain(others.map(|peer| peer.node_id)).collect()
     }
 }
@@ -223,3 +232,6 @@ impl TaskReply {
 fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, SqlError> {
     M::decode(bytes).map_err(|error| SqlError::internal(format!("malformed reply to a task: {error}")))
 }
+
+#[cfg(test)]
+mod formats;
