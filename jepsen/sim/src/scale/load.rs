@@ -15,7 +15,7 @@ const ITEMS: i32 = 500;
 const CUSTOMERS: i32 = 10;
 
 /// About the requests of an average transaction.
-const REQUESTS_PER_TRANSACTION: f64 = 24.0;
+const REQUESTS_PER_TRANSACTION: f64 = 88.0;
 
 /// A range is split at this fraction of a node's load, as the default threshold is of what a real node can serve.
 const SPLIT_SHARE: f64 = 0.125;
