@@ -147,7 +147,7 @@ impl Peers {
             sessions,
             manager,
             tasks,
-            nudges: nudges::Nudges::default(),
+            nudges: nudges::Nudges::new(),
             services: Mutex::default(),
         });
         let answering = Arc::downgrade(&peers);

@@ -23,7 +23,6 @@ const QUIET_TIME: Duration = Duration::from_secs(10);
 const DECLINED_NUDGES: Feature = Feature::v6("declining to hear of notifications");
 
 /// One node's state, as a notifier and as a listener.
-#[derive(Default)]
 pub(super) struct Nudges {
     nudged: Notify,
     state: Mutex<State>,
@@ -39,6 +38,14 @@ struct State {
     quiet_until: BTreeMap<u64, Instant>,
     /// Counts the nodes' announcements, so that a refusal that was overtaken by one is ignored.
     announcements: u64,
+}
+
+impl Nudges {
+    /// The node may have declined just before it restarted.
+    pub fn new() -> Self {
+        let state = State { declined_until: Some(Instant::now() + QUIET_TIME), ..State::default() };
+        Nudges { nudged: Notify::new(), state: Mutex::new(state) }
+    }
 }
 
 /// This node is nudged while it exists.
@@ -60,13 +67,13 @@ impl Drop for Listening {
 impl Peers {
     /// Has this node nudged for all notifications that are queued after this returns.
     pub async fn listen(self: &Arc<Self>) -> Listening {
-        let declined_until = {
+        let has_declined = {
             let mut state = self.nudges.state.lock();
             state.readers += 1;
-            state.declined_until.take()
+            state.declined_until.take().is_some_and(|until| Instant::now() < until)
         };
         let listening = Listening(self.clone());
-        if declined_until.is_some_and(|until| Instant::now() < until) {
+        if has_declined && self.network.require(DECLINED_NUDGES).is_ok() {
             self.tell(self.all().into_iter(), &Question::Listening).await;
         }
         listening
