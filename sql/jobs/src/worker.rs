@@ -29,6 +29,9 @@ use crate::{store, waits};
 /// How often a node looks for jobs to adopt, and a worker for requests from other nodes.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a task goes on while it cannot read the record of its job.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(20);
+
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
@@ -154,18 +157,14 @@ impl Worker {
         })
     }
 
-    /// Returns when a claim has stopped working.
+    /// Returns when a claim has stopped working, or cannot be confirmed.
     pub async fn claim_ends(&self, job: &Job) {
         loop {
             sleep(POLL_INTERVAL).await;
-            if self.has_ended(job).await {
+            if !matches!(timeout(CONFIRMATION_TIMEOUT, job.progress()).await, Ok(Ok(_))) {
                 return;
             }
         }
-    }
-
-    async fn has_ended(&self, job: &Job) -> bool {
-        store::get(&self.database, job.id()).await.is_ok_and(|record| job.check_claim(&record).is_err())
     }
 
     /// Returns when the claim should stop working. Safety does not depend on this, but on [`Job::verify`].
@@ -177,7 +176,7 @@ impl Worker {
             }
 
             let _ = timeout(POLL_INTERVAL, changed).await;
-            if self.has_ended(job).await {
+            if store::get(&self.database, job.id()).await.is_ok_and(|record| job.check_claim(&record).is_err()) {
                 return;
             }
         }

@@ -95,9 +95,9 @@ fn a_unique_key_may_move_between_replay_batches() {
 fn a_new_primary_key_writes_no_temporary_copy() {
     in_runtime(async {
         let mut cluster = Cluster::start().await;
-        let before = cluster.stored_indexes().await.len();
+        let before = stored_indexes(&*cluster.range).await.len();
         cluster.during("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (u)", &[]).await.expect("changed");
-        assert_eq!(cluster.stored_indexes().await.len(), before + 2);
+        assert_eq!(stored_indexes(&*cluster.range).await.len(), before + 2);
     });
 }
 
@@ -144,14 +144,14 @@ fn a_failed_change_leaves_the_old_schema_and_no_keys() {
     ] {
         in_runtime(async {
             let mut cluster = Cluster::sweeping_every(20).await;
-            let (schema, indexes) = (cluster.ok(SCHEMA).await, cluster.stored_indexes().await);
+            let (schema, indexes) = (cluster.ok(SCHEMA).await, stored_indexes(&*cluster.range).await);
 
             let error = cluster.during(change, &[(concurrent, "")]).await.expect_err(change);
             assert_eq!(error.code, code, "{change}: {error}");
             assert_eq!(cluster.ok(SCHEMA).await, schema, "{change}");
 
             let cleared = async {
-                while cluster.stored_indexes().await != indexes {
+                while stored_indexes(&*cluster.range).await != indexes {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
@@ -383,14 +383,13 @@ impl Cluster {
         assert_eq!(self.ok("CHECK TABLE t").await, Vec::<Row>::new(), "{change}");
         result.map(drop)
     }
+}
 
-    /// The IDs of all indexes that contain keys.
-    async fn stored_indexes(&self) -> BTreeSet<u64> {
-        let scan =
-            Scan { start: vec![kv::keys::TABLE].into(), end: vec![kv::keys::TABLE + 1].into(), ..Scan::default() };
-        let batch = BatchRequest { requests: vec![RequestKind::Scan(scan).into()], ..BatchRequest::default() };
-        let response = self.range.send(batch).await.expect("scanned").responses.remove(0);
-        let Some(ResponseKind::Rows(found)) = response.kind else { panic!("a scan returns rows") };
-        found.rows.iter().filter_map(|row| Some(kv::keys::decode_index_prefix(&row.key)?.1)).collect()
-    }
+/// The IDs of all indexes that contain keys.
+async fn stored_indexes(range: &dyn Sender) -> BTreeSet<u64> {
+    let scan = Scan { start: vec![kv::keys::TABLE].into(), end: vec![kv::keys::TABLE + 1].into(), ..Scan::default() };
+    let batch = BatchRequest { requests: vec![RequestKind::Scan(scan).into()], ..BatchRequest::default() };
+    let response = range.send(batch).await.expect("scanned").responses.remove(0);
+    let Some(ResponseKind::Rows(found)) = response.kind else { panic!("a scan returns rows") };
+    found.rows.iter().filter_map(|row| Some(kv::keys::decode_index_prefix(&row.key)?.1)).collect()
 }

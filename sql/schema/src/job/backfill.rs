@@ -25,16 +25,17 @@ pub(super) async fn backfill(
 ) -> Result<(), SqlError> {
     let _slot = context.node.scans.acquire(&context.node.manager, context.activity.backend_pid).await;
     let chunk_rows = context.payload.environment.chunk_rows;
-    let total = context.estimated_rows().await?;
+    let unreported = &AtomicU64::new(0);
+    let scan = TableScan { context, work, read_timestamp, chunk_rows, scanned: unreported };
+
+    let (total, is_parallel) = (context.estimated_rows().await?, scan.is_parallel().await?);
     let restart = context.job.checkpoint(|progress| {
         progress.total = total;
-        // The reported rows of an unfinished chunk are read again.
-        progress.done -= progress.done % chunk_rows;
+        // The reported rows of an unfinished chunk are read again. Tasks on other nodes report none.
+        progress.done -= if is_parallel { 0 } else { progress.done % chunk_rows };
     });
     restart.await?;
 
-    let unreported = &AtomicU64::new(0);
-    let scan = TableScan { context, work, read_timestamp, chunk_rows, scanned: unreported };
     let missing = context.job.progress().await?.spans.missing(&context.span(index_id));
     let filled = scan.run(missing, |span, _| async move {
         context.job.complete_span(&span, unreported.swap(0, Ordering::Relaxed), async { Ok(()) }).await

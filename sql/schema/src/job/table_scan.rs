@@ -56,10 +56,7 @@ impl TableScan<'_> {
         F: Future<Output = Result<(), SqlError>>,
     {
         let Some((first, last)) = spans.first().zip(spans.last()) else { return Ok(()) };
-        let JobContext { node, payload, .. } = self.context;
-        let is_large = self.context.estimated_rows().await? > self.chunk_rows;
-        let is_parallel = payload.environment.is_parallel && Shortcut::ParallelChunks.is_taken_if(is_large);
-
+        let (node, is_parallel) = (self.context.node, self.is_parallel().await?);
         let dispatcher =
             is_parallel.then(|| Dispatcher::new(&node.peers, Service::SchemaChange).with_timeout(TASK_TIMEOUT));
         let ranges = match is_parallel {
@@ -67,6 +64,13 @@ impl TableScan<'_> {
             false => Vec::new(),
         };
         let mut waiting = VecDeque::from_iter(spans.iter().flat_map(|span| divide(span, &ranges, self.limit(0))));
+
+        if node.manager.current().zones_of(&self.context.source).is_some_and(|zones| zones.is_confined()) {
+            waiting
+                .iter_mut()
+                .filter(|part| part.nodes.is_empty())
+                .for_each(|part| part.nodes.push(node.database.gateway()));
+        }
 
         let mut running = FuturesUnordered::new();
         let mut earlier_rows = 0;
@@ -87,6 +91,13 @@ impl TableScan<'_> {
             earlier_rows += chunk.entries;
             record(Span { start, end }, chunk).await?;
         }
+    }
+
+    /// Whether its chunks are sent to the nodes that have their ranges.
+    pub async fn is_parallel(&self) -> Result<bool, SqlError> {
+        let is_divisible = self.context.payload.environment.is_parallel && !matches!(self.work, Work::JoinParents(_));
+        let is_large = self.context.estimated_rows().await? > self.chunk_rows;
+        Ok(is_divisible && Shortcut::ParallelChunks.is_taken_if(is_large))
     }
 
     /// The most entries of the next chunk.

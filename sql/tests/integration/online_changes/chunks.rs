@@ -1,7 +1,7 @@
 //! A job's scans run on several nodes, and continue from their checkpoints.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_methods::async_methods;
@@ -21,6 +21,7 @@ const ROWS: usize = 200;
 struct Counts {
     scanned: AtomicUsize,
     backfills: AtomicUsize,
+    last_backfill: Mutex<Option<(Arc<dyn Sender>, BatchRequest)>>,
 }
 
 /// Counts requests, and makes scans of tables slow.
@@ -33,7 +34,10 @@ impl Sender for Counted {
     }
 
     async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
-        self.1.backfills.fetch_add(usize::from(batch.header.backfill), Ordering::Relaxed);
+        if batch.header.backfill {
+            self.1.backfills.fetch_add(1, Ordering::Relaxed);
+            *self.1.last_backfill.lock().expect("not poisoned") = Some((self.0.clone(), batch.clone()));
+        }
         let first = batch.requests.first().and_then(|request| request.kind.as_ref());
         if !matches!(first, Some(RequestKind::Scan(scan)) if scan.start[0] == kv::keys::TABLE) {
             return self.0.send(batch).await;
@@ -56,12 +60,12 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn start() -> Cluster {
+    async fn start(dropped_poll_ms: u64) -> Cluster {
         let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
         let counts: [Arc<Counts>; 2] = Default::default();
         let between =
             |node: u64, sender| Arc::new(Counted(sender, counts[node as usize - 1].clone())) as Arc<dyn Sender>;
-        let settings = SqlSettings { dropped_poll_ms: 3_600_000, ..SqlSettings::default() };
+        let settings = SqlSettings { dropped_poll_ms, ..SqlSettings::default() };
         let nodes = nodes_behind(2, 1, settings, tasks.clone(), tasks, between).await;
 
         let (mut ddl, client) = (session(&nodes[0]).await, session(&nodes[1]).await);
@@ -109,8 +113,12 @@ impl Cluster {
 }
 
 fn with_cluster(test: impl AsyncFnOnce(Cluster)) {
+    with_sweeps_every(3_600_000, test);
+}
+
+fn with_sweeps_every(dropped_poll_ms: u64, test: impl AsyncFnOnce(Cluster)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-    runtime.expect("a runtime can be built").block_on(async { test(Cluster::start().await).await });
+    runtime.expect("a runtime can be built").block_on(async { test(Cluster::start(dropped_poll_ms).await).await });
 }
 
 #[test]
@@ -143,6 +151,22 @@ fn a_job_finishes_without_a_node_that_is_lost() {
         };
         tokio::join!(cluster.ok("CREATE UNIQUE INDEX ON t (u)"), lost);
         assert_eq!(cluster.ok("CHECK TABLE t").await, Vec::<Row>::new());
+    });
+}
+
+#[test]
+fn entries_that_arrive_after_a_failed_job_are_cleared() {
+    with_sweeps_every(1_000, async |mut cluster| {
+        cluster.ok("UPDATE t SET u = 1 WHERE id = 2").await;
+        run(&mut cluster.ddl, "CREATE UNIQUE INDEX ON t (u)").await.expect_err("a duplicate");
+        sleep(Duration::from_secs(10)).await;
+
+        let (range, late) = cluster.counts[0].last_backfill.lock().expect("not poisoned").take().expect("a backfill");
+        let indexes = super::stored_indexes(&*range).await;
+        range.send(late).await.expect("it is accepted");
+        assert_ne!(super::stored_indexes(&*range).await, indexes);
+        sleep(Duration::from_secs(70)).await;
+        assert_eq!(super::stored_indexes(&*range).await, indexes);
     });
 }
 
