@@ -36,7 +36,7 @@ pub const JOB_KIND: &str = "BACKUP";
 
 /// Makes a node run BACKUP jobs and their tasks.
 pub fn register(node: &Arc<Node>, planner: TrialPlanner) {
-    serve_tasks(&node.resources, Service::Backup, node, export::run);
+    serve_tasks(&node.resources.peers, Service::Backup, node, export::run);
     node.jobs.register(JOB_KIND, Arc::new(BackupJobs { node: Arc::downgrade(node), planner }));
 }
 

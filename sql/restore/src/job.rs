@@ -47,7 +47,7 @@ pub const JOB_KIND: &str = "RESTORE";
 
 /// Makes a node run RESTORE jobs and their tasks.
 pub fn register(node: &Arc<Node>, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {
-    serve_tasks(&node.resources, Service::Restore, node, copy::run_task);
+    serve_tasks(&node.resources.peers, Service::Restore, node, copy::run_task);
     node.jobs
         .register(TRIAL_KIND, Arc::new(trial::TrialJobs { node: Arc::downgrade(node), sessions: sessions.clone() }));
 

@@ -88,7 +88,7 @@ pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>,
         peers: node.resources.peers.clone(),
         jobs: Arc::downgrade(&node.jobs),
     });
-    serve_tasks(&node.resources, Service::SchemaChange, &services, table_scan::run_task);
+    serve_tasks(&node.resources.peers, Service::SchemaChange, &services, table_scan::run_task);
     node.jobs.register(JOB_KIND, Arc::new(SchemaChange(services)));
 }
 

@@ -16,7 +16,6 @@ use tokio_util::task::AbortOnDropHandle;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{PeerHandler, Peers, Service};
-use crate::Resources;
 
 /// How long a live node may take for a task, by default.
 const TASK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -53,7 +52,7 @@ struct TaskReply {
 
 /// Makes this node run the tasks of a service, for as long as `node` exists. `run` must limit how many work at a time.
 pub fn serve_tasks<Node, Task, Response, Running>(
-    resources: &Resources,
+    peers: &Peers,
     service: Service,
     node: &Arc<Node>,
     run: fn(Arc<Node>, Task) -> Running,
@@ -63,7 +62,7 @@ pub fn serve_tasks<Node, Task, Response, Running>(
     Response: Message + 'static,
     Running: Future<Output = Result<Response, SqlError>> + Send + 'static,
 {
-    let (weak, tasks) = (Arc::downgrade(node), resources.tasks.clone());
+    let (weak, tasks) = (Arc::downgrade(node), peers.tasks.clone());
     // The probes and the waits of the tasks that are queued or running.
     let probes = Mutex::new(Vec::<Weak<(Bytes, Waits)>>::new());
 
@@ -91,7 +90,7 @@ pub fn serve_tasks<Node, Task, Response, Running>(
             Ok(Bytes::from(reply.encode_to_vec()))
         })
     });
-    resources.peers.serve(service, handler);
+    peers.serve(service, handler);
 }
 
 /// Assigns the tasks of one attempt of a job.

@@ -46,7 +46,8 @@ fn schema_change_job() {
     let mut spans = sql_jobs::SpanSet::default();
     spans.insert(&txn::Span { start: "a".into(), end: "b".into() });
     let scan = ScanProgress { work: Work::SumRows, index_id: 1, spans, entries: 2, checksums: vec![checksum()] };
-    let verification = Some(Verification { timestamp: (6, 7), scans: vec![scan] });
+    let verification = Verification { timestamp: (6, 7), scans: vec![golden.json("ScanProgress", scan)] };
+    let verification = Some(golden.json("Verification", verification));
     golden.json("Checkpoint, verifying", Checkpoint { verification, ..checkpoint });
 }
 
@@ -60,7 +61,8 @@ fn schema_change_tasks() {
     let (work, start, end) = (Work::SumKeys, vec![1], vec![2]);
     golden.json("Task", Task { job: 3, epoch: 4, work, read_timestamp: (5, 6), start, end, entries_max: 7 });
 
-    let chunk = Chunk { end: vec![1], entries: 2, checksums: vec![checksum()] };
+    let chunk = Chunk { end: vec![1], entries: 2, checksums: vec![golden.json("Checksum", checksum())] };
+    let chunk = golden.json("Chunk", chunk);
     let error = Box::new((&sql_error::SqlError::internal("m")).into());
     golden.json_variants(golden::variants! { Reply: Done(chunk), Failed(error, true) });
 }
