@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use shortcuts::Shortcut;
+use sql_catalog::peer_message::{decode, encode};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::{JobId, waiting_for};
@@ -124,8 +125,8 @@ impl TableScan<'_> {
             return Ok((part, Box::pin(chunk::run(self.context, &task, self.scanned)).await?));
         };
 
-        let reply: Bytes = dispatcher.call(&part.nodes, &encode(&task)?).await?;
-        match decode(&reply)? {
+        let reply: Bytes = dispatcher.call(&part.nodes, &encode(&task)).await?;
+        match decode(&reply).map_err(SqlError::internal)? {
             Reply::Done(chunk) => {
                 self.scanned.fetch_add(chunk.entries, Ordering::Relaxed);
                 Ok((part, chunk))
@@ -138,7 +139,7 @@ impl TableScan<'_> {
 
 /// Runs a task for the job of any node.
 pub(super) async fn run_task(node: Arc<Services>, request: Bytes) -> Result<Bytes, SqlError> {
-    let (node, task) = (&*node, &decode::<Task>(&request)?);
+    let (node, task) = (&*node, &decode::<Task>(&request).map_err(SqlError::internal)?);
     let jobs = node.jobs.upgrade().ok_or_else(|| SqlError::new(code::SYSTEM_ERROR, "the node is shutting down"))?;
     let done = jobs.assist(JobId(task.job), task.epoch, |job| async move {
         let wait = waiting_for("a slot for the chunks of schema changes");
@@ -147,10 +148,10 @@ pub(super) async fn run_task(node: Arc<Services>, request: Bytes) -> Result<Byte
         chunk::run(&JobContext::load(node, &job).await?, task, &AtomicU64::new(0)).await
     });
 
-    encode(&match done.await {
+    Ok(encode(&match done.await {
         Ok(chunk) => Reply::Done(chunk),
         Err(error) => Reply::Failed(Box::new((&error).into()), error.retry != RetryScope::None),
-    })
+    }))
 }
 
 /// Cuts a span at range boundaries, into parts that have at most `entries_max` entries or one range. The listing may have gaps.
@@ -174,14 +175,6 @@ fn divide(span: &Span, ranges: &[RangeView], entries_max: u64) -> Vec<Part> {
     }
     parts.push(part);
     parts
-}
-
-fn encode(message: &impl serde::Serialize) -> Result<Bytes, SqlError> {
-    serde_json::to_vec(message).map(Bytes::from).map_err(|error| SqlError::internal(error.to_string()))
-}
-
-fn decode<T: serde::de::DeserializeOwned>(message: &[u8]) -> Result<T, SqlError> {
-    serde_json::from_slice(message).map_err(|error| SqlError::internal(format!("malformed task message: {error}")))
 }
 
 #[cfg(test)]
