@@ -18,6 +18,7 @@ import { rangesPage } from "./pages/ranges.js";
 import { sessionsPage } from "./pages/sessions.js";
 import { statementsPage } from "./pages/statements.js";
 import { tablePage, tablesPage } from "./pages/tables.js";
+import { tracePage, tracesPage } from "./pages/traces.js";
 import { badge } from "./ui/widgets.js";
 
 const PAGES = [
@@ -27,26 +28,28 @@ const PAGES = [
   { path: "#/tables", title: "Tables", view: tablesPage },
   { path: "#/ranges", title: "Ranges", view: rangesPage },
   { path: "#/statements", title: "Statements", view: statementsPage },
+  { path: "#/traces", title: "Traces", view: tracesPage },
   { path: "#/sessions", title: "Sessions", view: sessionsPage },
   { path: "#/jobs", title: "Jobs", view: jobsPage },
   { path: "#/events", title: "Events", view: eventsPage },
   { path: "#/problems", title: "Problems", view: problemsPage },
 ];
 
-/** The pages of one object, whose ID ends the path. */
+/** The pages of one object, whose ID ends the path: a number, or a trace's 32 hex digits. */
 const OBJECT_PAGES = [
-  { path: "#/nodes/", title: "Node", view: nodePage },
-  { path: "#/tables/", title: "Table", view: tablePage },
+  { path: "#/nodes/", title: "Node", view: (id) => nodePage(Number(id)) },
+  { path: "#/tables/", title: "Table", view: (id) => tablePage(Number(id)) },
+  { path: "#/traces/", title: "Trace", view: tracePage },
 ];
 
 function app() {
   const session = currentSession();
   if (!session) return loginPage();
 
-  const [, path, id] = location.hash.match(/^(.*?)(\d*)$/s);
+  const [, path, id] = location.hash.match(/^(.*?)([\da-f]{32}|\d*)$/s);
   const page = (id ? OBJECT_PAGES : PAGES).find((page) => page.path === path) ?? PAGES[0];
   document.title = `${page.title} · Meridian`;
-  return [topBar(page, session), h("main", { key: page.path + id }, page.view(Number(id)))];
+  return [topBar(page, session), h("main", { key: page.path + id }, page.view(id))];
 }
 
 function topBar(current, session) {

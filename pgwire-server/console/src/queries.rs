@@ -1,4 +1,4 @@
-//! Every statement that the console can run. The only input from the browser is an integer or a listed column name.
+//! Every statement that the console can run. The browser supplies only an integer, a trace ID or a listed column name.
 
 use crate::error::Error;
 
@@ -28,6 +28,9 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
                  ORDER BY {order} DESC NULLS LAST LIMIT 500"
             )
         }
+        "traces" => "SHOW TRACES".to_owned(),
+        "trace" if is_trace_id(argument) => format!("SHOW TRACE '{argument}'"),
+        "trace" => return Err(invalid()),
         "hot-keys" => "SHOW HOT KEYS".to_owned(),
         "conflicts" => "SHOW CONFLICTS".to_owned(),
         "tables" => format!(
@@ -57,3 +60,10 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
         _ => return Err(Error::Invalid(format!("unknown query {name:?}"))),
     })
 }
+
+fn is_trace_id(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+#[cfg(test)]
+mod tests;

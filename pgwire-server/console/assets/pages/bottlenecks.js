@@ -35,7 +35,7 @@ const COLUMNS = [
 ];
 
 export const bottlenecksPage = () => [
-  heading("Bottlenecks", "Where time goes right now. For single slow statements, see Statements; for what has changed, Events."),
+  heading("Bottlenecks", "Where time goes right now. For single slow statements, see Statements and Traces; for what has changed, Events."),
   panel("Nodes", "Means of the last 30 seconds", loaded(poll("vitals", { seconds: 30 }, 4), nodeTable)),
   lockWaitPanel(),
   hotKeyPanel((row) => row.table_id || row.waiting > 0),

@@ -11,7 +11,7 @@ const cursor = { time: null };
 
 export const swatch = (color) => h("span.swatch", { class: colorClass(color) });
 
-const colorClass = (color) => `color-${color % COLORS}`;
+export const colorClass = (color) => `color-${color % COLORS}`;
 
 /** Draws `series`, each `{ label, color, value(point) }`, over the points of a history. */
 export function chart(history, { title, series, unit, isStacked, axis = linearAxis }) {

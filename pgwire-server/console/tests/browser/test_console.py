@@ -17,7 +17,19 @@ from playwright.sync_api import Locator, expect
 from support import BINARY, TIMEOUT_SECONDS, Node, chromium, new_page
 
 MARKUP = "<u>x</u>&amp;"
-PAGES = ["Overview", "Metrics", "Bottlenecks", "Tables", "Ranges", "Statements", "Sessions", "Jobs", "Events", "Problems"]
+PAGES = [
+    "Overview",
+    "Metrics",
+    "Bottlenecks",
+    "Tables",
+    "Ranges",
+    "Statements",
+    "Traces",
+    "Sessions",
+    "Jobs",
+    "Events",
+    "Problems",
+]
 
 
 class ConsoleTest(unittest.TestCase):
@@ -172,6 +184,46 @@ class ConsoleTest(unittest.TestCase):
         expect(self.panel("Disk sync").locator("path.line").first).to_be_attached()
         second.kill()
         expect(self.panel("Event log")).to_contain_text("live → no heartbeat")
+
+    def test_a_trace_shows_a_lock_wait(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        holder, waiter = self.connect(node), self.connect(node)
+        holder.execute(f'CREATE TABLE "{MARKUP}" (id int PRIMARY KEY, balance int)')
+        holder.execute(f'INSERT INTO "{MARKUP}" VALUES (1, 0)')
+        self.page.goto(f"http://{node.http}/#/traces")
+        expect(self.panel("Recent traces")).to_contain_text("SET statement_trace.enabled = on")
+
+        waiter.execute("SET statement_trace.enabled = on")
+        holder.execute(f'BEGIN; SELECT FROM "{MARKUP}" WHERE id = 1 FOR UPDATE')
+        waiting = self.pool.submit(waiter.execute, f'UPDATE "{MARKUP}" SET balance = 1 WHERE id = 1')
+        self.visit("Sessions")
+        expect(self.panel("Lock waits")).to_contain_text("UPDATE")
+        # The wait must outlast the statement's own work, even in a debug build.
+        holder.execute("SELECT pg_sleep(2); COMMIT")
+        waiting.result(TIMEOUT_SECONDS)
+        waiter.execute("SELECT 1")
+
+        self.visit("Traces")
+        expect(self.panel("Recent traces")).to_contain_text("SELECT")
+        self.panel("Recent traces").get_by_role("button", name="Duration").click()
+        slowest = self.panel("Recent traces").get_by_role("link").first
+        self.shows_markup_as_text(slowest)
+        slowest.click()
+
+        self.shows_markup_as_text(self.panel("Statement"))
+        waterfall = self.panel("Waterfall")
+        expect(waterfall).to_contain_text("the largest share went to lock wait")
+        rows = waterfall.locator("tbody tr")
+        waits = rows.filter(has=self.page.get_by_text("lock wait", exact=True))
+        wait_width = sum(bar.bounding_box()["width"] for bar in waits.locator("path.total").all())
+        self.assertGreater(wait_width, rows.first.locator("path.total").bounding_box()["width"] / 2)
+
+        self.page.get_by_role("button", name="At least 1% of the time").click()
+        expect(waterfall).to_contain_text("Not shown")
+        expect(waits.first).to_be_visible()
+
+        self.page.goto(f"http://{node.http}/#/traces/{'f' * 32}")
+        expect(waterfall.locator(".notice.bad")).to_be_visible()
 
     def test_jobs_can_be_controlled(self) -> None:
         node = self.start("start-single-node", "--insecure")
