@@ -14,6 +14,8 @@ use jepsen_harness::offered_load::{Arrivals, Burst, OfferedLoad};
 use topology::parse_duration;
 
 const WARM_UP: Duration = Duration::from_secs(8);
+/// How long each number of clients is tried in the search for the peak.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// `jepsen overload`
 #[derive(Clone, Debug, Args)]
@@ -24,8 +26,8 @@ pub struct OverloadArguments {
     /// A later answer does not count as goodput.
     #[arg(long, default_value = "500ms", value_parser = parse_duration)]
     deadline: Duration,
-    /// The sessions' admission.max_wait.
-    #[arg(long, default_value = "250ms", value_parser = parse_duration)]
+    /// The sessions' admission.max_wait. With 0, nothing is refused.
+    #[arg(long, default_value = "0ms", value_parser = parse_duration)]
     max_wait: Duration,
     /// Connections to the three nodes together.
     #[arg(long, default_value_t = 2_400)]
@@ -34,10 +36,10 @@ pub struct OverloadArguments {
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..))]
     rows: u16,
     /// How many rounds are run.
-    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..))]
     rounds: u16,
-    /// How long each burst is measured, after a second of warm-up.
-    #[arg(long, default_value = "3s", value_parser = parse_duration)]
+    /// How long each burst is measured, after a second of warm-up. Less than admission.max_bypass would hide late answers.
+    #[arg(long, default_value = "20s", value_parser = parse_duration)]
     time: Duration,
     /// SQL port of the first node; free ports are used if it is not given.
     #[arg(long)]
@@ -72,9 +74,9 @@ pub async fn run(arguments: &OverloadArguments) -> Result<()> {
     load.burst(Arrivals::Closed(12), WARM_UP, false).await?;
     let (mut peak_clients, mut best) = (0, 0.0);
     for clients in [12, 48, 192] {
-        let burst = load.burst(Arrivals::Closed(clients), time / 2, false).await?;
+        let burst = load.burst(Arrivals::Closed(clients), SEARCH_TIME, false).await?;
         let is_overload = burst.refused > 0;
-        let goodput = report(&format!("{clients} clients"), burst, time / 2, deadline);
+        let goodput = report(&format!("{clients} clients"), burst, SEARCH_TIME, deadline);
         if goodput > best && !is_overload {
             (peak_clients, best) = (clients, goodput);
         }

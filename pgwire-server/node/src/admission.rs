@@ -25,8 +25,8 @@ use sql::SqlError;
 use tokio::time::Instant;
 
 use crate::metrics::Metrics;
-pub(crate) use slots::Claimant;
 use slots::Slots;
+pub(crate) use slots::{Claimant, Patience};
 
 /// Slots per CPU under moderate congestion: enough to fill group commits, and to keep the CPU busy while transactions replicate.
 const SLOTS_PER_CPU: usize = 16;
@@ -78,19 +78,15 @@ impl Admission {
     /// Waits for a slot.
     ///
     /// # Errors
-    /// 53000 after `max_wait`.
-    pub(crate) async fn admit(
-        self: Arc<Self>,
-        claimant: Claimant,
-        max_wait: Option<Duration>,
-    ) -> Result<Ticket, SqlError> {
+    /// 53000 after the `max_wait` of `patience`.
+    pub(crate) async fn admit(self: Arc<Self>, claimant: Claimant, patience: Patience) -> Result<Ticket, SqlError> {
         let arrived = Instant::now();
         let (number, turn) = {
             let mut slots = self.slots.lock();
             if !self.is_engaged.swap(true, Ordering::Relaxed) {
                 self.tasks.spawn("admission control", self.clone().control());
             }
-            slots.arrive(claimant, arrived, max_wait)
+            slots.arrive(claimant, arrived, patience)
         };
         let ticket = Ticket { admission: self.clone(), role: claimant.role, number };
 

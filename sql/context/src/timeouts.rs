@@ -34,6 +34,8 @@ pub struct Timeouts {
     pub transaction: Option<Duration>,
     /// `admission.max_wait`. Older releases accept a dotted name as a custom setting, so storing it needs no version gate.
     pub admission: Option<Duration>,
+    /// `admission.max_bypass`.
+    pub admission_bypass: Option<Duration>,
 }
 
 impl Default for Timeouts {
@@ -47,6 +49,7 @@ impl Default for Timeouts {
             idle_session: None,
             transaction: None,
             admission: None,
+            admission_bypass: Some(Duration::from_secs(10)),
         }
     }
 }
@@ -61,6 +64,7 @@ impl Timeouts {
             "idle_in_transaction_session_timeout" => Some(&mut self.idle_in_transaction),
             "idle_session_timeout" => Some(&mut self.idle_session),
             "transaction_timeout" => Some(&mut self.transaction),
+            "admission.max_bypass" => Some(&mut self.admission_bypass),
             "admission.max_wait" => Some(&mut self.admission),
             _ => None,
         }

@@ -6,10 +6,14 @@
 //!
 //! Each role has its own queue, and is entitled to a part of the slots by its weight. It gets those even while other roles
 //! hold all slots, because their transactions may be much longer than its own.
+//!
+//! A long queue is served newest first. In arrival order every transaction would wait for the whole queue, and all answers
+//! would be late. [`Patience`] bounds how long a waiter can be passed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use sql::Timeouts;
 use sql::share::{Limit, Share};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -34,6 +38,27 @@ const SEVERE_SHARE: f64 = 0.25;
 const STEP: f64 = 1.02;
 /// The same under severe congestion, when ticks are late too.
 const SEVERE_STEP: f64 = 1.08;
+
+/// A queue counts as long once its oldest waiter has waited this long, unless that waiter has a `max_wait`.
+const LONG_WAIT: Duration = Duration::from_millis(200);
+
+/// How long a transaction may wait.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Patience {
+    /// It is refused after this long.
+    pub max_wait: Option<Duration>,
+    /// After this long, later transactions no longer pass it.
+    pub max_bypass: Duration,
+}
+
+impl Patience {
+    pub fn of(timeouts: &Timeouts) -> Self {
+        // The other half is for the waiters that are due before it, and for its own work.
+        let limits = [timeouts.statement, timeouts.transaction].into_iter().flatten().map(|limit| limit / 2);
+        let max_bypass = limits.fold(timeouts.admission_bypass.unwrap_or_default(), Duration::min);
+        Patience { max_wait: timeouts.admission, max_bypass }
+    }
+}
 
 /// The role that a transaction is charged to.
 #[derive(Clone, Copy)]
@@ -65,6 +90,8 @@ struct Queue {
     held: usize,
     /// By number, which is arrival order. A connection has at most one, so `max_connections` bounds them.
     waiters: BTreeMap<u64, Waiter>,
+    /// The waiters that may no longer be passed, as of the last tick. Some may have left since.
+    due: BTreeSet<u64>,
 }
 
 struct Holder {
@@ -75,7 +102,7 @@ struct Holder {
 
 struct Waiter {
     arrived: Instant,
-    max_wait: Option<Duration>,
+    patience: Patience,
     /// Dropped unsent to refuse the transaction.
     admit: oneshot::Sender<()>,
 }
@@ -95,7 +122,7 @@ impl Slots {
         &mut self,
         claimant: Claimant,
         now: Instant,
-        max_wait: Option<Duration>,
+        patience: Patience,
     ) -> (u64, Option<oneshot::Receiver<()>>) {
         self.last_number += 1;
         let number = self.last_number;
@@ -106,7 +133,7 @@ impl Slots {
         }
 
         let (admit, turn) = oneshot::channel();
-        self.queues.entry(claimant.role).or_default().waiters.insert(number, Waiter { arrived: now, max_wait, admit });
+        self.queues.entry(claimant.role).or_default().waiters.insert(number, Waiter { arrived: now, patience, admit });
         (number, Some(turn))
     }
 
@@ -148,7 +175,7 @@ impl Slots {
             is_kept
         });
         for queue in self.queues.values_mut() {
-            queue.waiters.retain(|_, waiter| waiter.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+            queue.expire(now);
         }
         self.fill(now);
     }
@@ -187,12 +214,22 @@ impl Queue {
         self.held as f64 / self.weight
     }
 
-    /// The oldest waiter, or the newest once the oldest has used half of its time. Some will be refused either way then, and
-    /// arrival order would make all the others wait almost as long.
+    /// Refuses the waiters that are past their `max_wait`, and notes those that may no longer be passed.
+    fn expire(&mut self, now: Instant) {
+        self.waiters
+            .retain(|_, waiter| waiter.patience.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+        let is_due =
+            |waiter: &Waiter| waiter.patience.max_wait.is_none() && now - waiter.arrived >= waiter.patience.max_bypass;
+        self.due = self.waiters.iter().filter(|(_, waiter)| is_due(waiter)).map(|(number, _)| *number).collect();
+    }
+
     fn next_waiter(&mut self, now: Instant) -> Option<(u64, Waiter)> {
-        let oldest = self.waiters.values().next()?;
-        let is_shedding = oldest.max_wait.is_some_and(|max_wait| now - oldest.arrived > max_wait / 2);
-        if is_shedding { self.waiters.pop_last() } else { self.waiters.pop_first() }
+        let Waiter { arrived, patience, .. } = self.waiters.values().next()?;
+        if now - *arrived <= patience.max_wait.map_or(LONG_WAIT, |max_wait| max_wait / 2) {
+            return self.waiters.pop_first();
+        }
+        let due = std::iter::from_fn(|| self.due.pop_first()).find_map(|number| self.waiters.remove_entry(&number));
+        due.or_else(|| self.waiters.pop_last())
     }
 }
 

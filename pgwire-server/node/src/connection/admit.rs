@@ -6,7 +6,7 @@ use sql::{CancelToken, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Connection, watched};
-use crate::admission::Claimant;
+use crate::admission::{Claimant, Patience};
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Whether a statement must [wait for admission](Self::wait_for_admission). If it continues a transaction, renews the slot.
@@ -27,7 +27,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// 53000, 57014, 25P04.
     pub(super) async fn wait_for_admission(&mut self, cancel: &CancelToken) -> Result<(), SqlError> {
         let role = Claimant::of(self.session.share());
-        let admitted = pin!(self.shared.admission.clone().admit(role, self.session.timeouts().admission));
+        let admitted = pin!(self.shared.admission.clone().admit(role, Patience::of(&self.session.timeouts())));
         let mut deadline = self.session.deadline(&self.options(false, cancel));
         self.ticket = Some(watched(&mut self.framed, cancel, pin!(deadline.hold(cancel, admitted))).await?);
         Ok(())

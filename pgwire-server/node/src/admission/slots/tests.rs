@@ -8,8 +8,9 @@ const APP: Claimant = Claimant { role: 1, weight: 64 };
 /// One slot, which transaction 1 holds, and the turns of transactions 2, 3 and so on.
 fn full<const N: usize>(max_waits: [Option<Duration>; N]) -> (Slots, Instant, [oneshot::Receiver<()>; N]) {
     let (mut slots, now) = (Slots::new(1), Instant::now());
-    assert!(slots.arrive(APP, now, None).1.is_none());
-    let turns = max_waits.map(|max_wait| slots.arrive(APP, now, max_wait).1.unwrap());
+    assert!(slots.arrive(APP, now, Patience::default()).1.is_none());
+    let turns =
+        max_waits.map(|max_wait| slots.arrive(APP, now, Patience { max_wait, ..Patience::default() }).1.unwrap());
     (slots, now, turns)
 }
 
@@ -29,6 +30,31 @@ fn the_newest_waiter_goes_first_while_the_oldest_is_about_to_be_refused() {
     let (mut slots, now, [mut oldest, mut newest]) = full([Some(DELAY * 3); 2]);
     slots.leave(APP.role, 1, now + DELAY * 2);
     assert_eq!((oldest.try_recv(), newest.try_recv()), (Err(TryRecvError::Empty), Ok(())));
+}
+
+#[test]
+fn a_long_queue_is_served_newest_first_until_a_waiter_is_due() {
+    let (mut slots, now, []) = full([]);
+    let patience = |statement| Patience::of(&Timeouts { statement, ..Timeouts::default() });
+    let mut turns =
+        [None, None, Some(LONG_WAIT * 6), None, None].map(|limit| slots.arrive(APP, now, patience(limit)).1.unwrap());
+
+    // Each step ends the holder's transaction, and names the waiter that gets its slot.
+    let mut holder = 1;
+    for (waited, next) in [(DELAY, 0), (LONG_WAIT * 2, 4), (LONG_WAIT * 3, 2), (patience(None).max_bypass, 1)] {
+        slots.queues.values_mut().for_each(|queue| queue.expire(now + waited));
+        slots.leave(APP.role, holder, now + waited);
+        assert_eq!(turns[next].try_recv(), Ok(()), "after {waited:?}");
+        holder = next as u64 + 2;
+    }
+    assert_eq!(slots.waiting(), 1);
+}
+
+#[test]
+fn without_bypass_a_long_queue_keeps_its_order() {
+    let (mut slots, now, [mut oldest, mut newest]) = full([None; 2]);
+    slots.tick(now + HOLD_MAX, true, DELAY);
+    assert_eq!((oldest.try_recv(), newest.try_recv()), (Ok(()), Err(TryRecvError::Empty)));
 }
 
 #[test]
@@ -72,8 +98,9 @@ fn the_limit_follows_congestion() {
 #[test]
 fn a_role_gets_its_part_of_the_slots_at_once_and_keeps_it() {
     let (mut slots, now) = (Slots::new(4), Instant::now());
-    let _flood = [(); 20].map(|()| slots.arrive(APP, now, None));
-    let mut others = [(); 4].map(|()| slots.arrive(Claimant { role: 2, weight: 3 * APP.weight }, now, None));
+    let _flood = [(); 20].map(|()| slots.arrive(APP, now, Patience::default()));
+    let mut others =
+        [(); 4].map(|()| slots.arrive(Claimant { role: 2, weight: 3 * APP.weight }, now, Patience::default()));
     assert_eq!(others.each_ref().map(|(_, turn)| turn.is_some()), [false, false, false, true]);
 
     slots.leave(2, others[0].0, now);
