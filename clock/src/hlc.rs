@@ -303,6 +303,7 @@ impl Hlc {
     }
 
     async fn wait_for_all(&self, effect: Timestamp) -> Result<Duration, HlcError> {
+        let _span = traces::span!("commit wait");
         let mut waited = Duration::ZERO;
         if self.is_shared() && self.is_future(effect) {
             let beyond = effect.plus(Duration::from_nanos(1));

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinHandle};
+use traces::Instrument;
 
 pub use gate::Gate;
 pub use pool::TaskPool;
@@ -169,7 +170,7 @@ impl Tasks {
         &self.runtime
     }
 
-    /// Starts a task. `name` is for people: it shows in traces.
+    /// Starts a task, which continues the caller's trace. `name` shows in the log.
     pub fn spawn<F>(&self, name: &'static str, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
@@ -180,6 +181,7 @@ impl Tasks {
 
     fn spawn_boxed<T: Send + 'static>(&self, name: &'static str, future: Task<T>) -> JoinHandle<T> {
         tracing::trace!(name, "task started");
+        let future = if traces::is_recording() { Box::pin(future.instrument(traces::inherited())) } else { future };
         let Some(gate) = &self.gate else { return self.launch(future) };
         let task = self.launch(Box::pin(gate.guard(future)));
         gate.remember(task.abort_handle());
@@ -215,8 +217,8 @@ impl Tasks {
             return self.spawn(name, future);
         }
         tracing::trace!(name, "computing started");
-        let runtime = self.runtime.clone();
-        self.launch_blocking(member, Box::new(move || runtime.block_on(future)))
+        let (runtime, span) = (self.runtime.clone(), traces::inherited());
+        self.launch_blocking(member, Box::new(move || span.in_scope(|| runtime.block_on(future))))
     }
 
     fn enter_scope(&self) -> Option<Member> {

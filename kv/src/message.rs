@@ -34,6 +34,9 @@ pub struct NodeRequest {
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24, 25, 35, 40"
     )]
     pub kind: Option<NodeRequestKind>,
+    /// Whether to answer with [`NodeAnswer::spans`]. Only a hint: nodes of cluster version 5 ignore it.
+    #[prost(bool, tag = "100")]
+    pub is_traced: bool,
 }
 
 /// The kinds of request. Earlier builds give tag 19 another meaning.
@@ -130,6 +133,9 @@ pub struct NodeAnswer {
     /// neither send nor read it.
     #[prost(uint64, tag = "100")]
     pub scheduler_delay_us: u64,
+    /// The trace of a traced request.
+    #[prost(message, repeated, tag = "101")]
+    pub spans: Vec<traces::SpanRecord>,
 }
 
 /// The kinds of answer. Earlier builds give tag 15 another meaning.
@@ -372,14 +378,21 @@ pub struct Measured {
 impl NodeRequest {
     /// The request as it goes over the wire.
     pub fn encode_kind(kind: NodeRequestKind) -> Bytes {
-        Bytes::from(NodeRequest { kind: Some(kind) }.encode_to_vec())
+        Bytes::from(NodeRequest { kind: Some(kind), is_traced: traces::is_recording() }.encode_to_vec())
     }
 }
 
 impl NodeAnswer {
     /// The answer as it goes over the wire.
     pub fn encode_kind(kind: NodeAnswerKind) -> Bytes {
-        Bytes::from(NodeAnswer { kind: Some(kind), scheduler_delay_us: 0 }.encode_to_vec())
+        Bytes::from(NodeAnswer { kind: Some(kind), ..NodeAnswer::default() }.encode_to_vec())
+    }
+
+    /// Decodes an answer, and moves its spans into the current trace.
+    pub(crate) fn receive(body: Bytes) -> Result<NodeAnswer, prost::DecodeError> {
+        let mut answer = NodeAnswer::decode(body)?;
+        traces::attach(std::mem::take(&mut answer.spans));
+        Ok(answer)
     }
 }
 

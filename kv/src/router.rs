@@ -35,6 +35,7 @@ use bytes::Bytes;
 use clock::Hlc;
 use parking_lot::{Mutex, RwLock};
 use raft_groups::Transport;
+use traces::Instrument;
 
 use self::cache::{CachedRange, RangeCache};
 use self::circuit_breaker::CircuitBreaker;
@@ -187,7 +188,8 @@ impl Router {
         if let Some(range) = self.cache.lock().get(key).filter(|_| key >= keys::MIN) {
             return Ok(range);
         }
-        Box::pin(self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, state)).await
+        let found = Box::pin(self.find(|cache| cache.get(key), keys::meta_scan_start(key), key, state));
+        found.instrument(traces::span!("range lookup")).await
     }
 
     /// The range that contains the keys just below `end`, which is not empty.

@@ -46,7 +46,7 @@ pub use sql_schema::cluster::{
 pub use sql_schema::password;
 pub use sql_session::{
     ConnectionLimits, Disconnect, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
-    SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
+    SessionParams, SqlNodeConfig, SqlSettings, StatementTrace, SuspendedStatement, TraceSummary, TransactionStatus,
 };
 pub use sql_types as types;
 

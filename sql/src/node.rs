@@ -25,6 +25,11 @@ impl SqlNode {
         Ok(SqlNode { shared })
     }
 
+    /// Hands each statement trace that this node keeps to `exporter`, which must not block.
+    pub fn export_traces(&self, exporter: impl Fn(Arc<sql_session::StatementTrace>) + Send + Sync + 'static) {
+        self.shared.resources.stats.traces.export_to(Box::new(exporter));
+    }
+
     /// What a client of the node holds beside its session: what its connection has in hand.
     pub fn client_memory(&self) -> ClientMemory {
         ClientMemory::new(&self.shared.resources.memory)

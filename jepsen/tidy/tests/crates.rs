@@ -14,6 +14,7 @@ use crate::tokens::paths;
 const EDGES: &[(&str, &[&str])] = &[
     // First, so that it can depend on none of the others.
     ("jepsen-tidy", &[]),
+    ("traces", &[]),
     ("clock", &[]),
     ("async-methods", &[]),
     ("shortcuts", &[]),
@@ -201,7 +202,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
 ];
-const EVERYWHERE: [&str; 3] = ["async-methods", "clock", "shortcuts"];
+const EVERYWHERE: [&str; 4] = ["async-methods", "clock", "shortcuts", "traces"];
 const EVERY_ROOM: [&str; 3] = ["sql-error", "sql-types", "sql-context"];
 /// What the rooms of `sql` see of `kv`: the forms of keys, localities, versions and zones. All access to data goes through `txn`.
 const FORMATS_OF_KV: [&str; 6] = ["encoding", "keys", "locality", "protection", "version", "zone"];

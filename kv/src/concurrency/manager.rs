@@ -110,6 +110,7 @@ impl ConcurrencyManager {
     pub async fn latch(&self, spans: Vec<LatchSpan>) -> LatchGuard {
         let mut guard = self.latches.enter(spans);
         if !guard.is_uncontended() {
+            let _span = traces::span!("latch wait");
             guard.ready().await;
         }
         guard

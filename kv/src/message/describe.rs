@@ -13,8 +13,8 @@ const NAMED: usize = 4;
 pub fn describe(body: &[u8], is_answer: bool) -> String {
     if !is_answer {
         return match NodeRequest::decode(body) {
-            Ok(NodeRequest { kind: Some(kind) }) => request_words(&kind),
-            Ok(NodeRequest { kind: None }) => "an unknown request".to_owned(),
+            Ok(NodeRequest { kind: Some(kind), .. }) => request_words(&kind),
+            Ok(NodeRequest { kind: None, .. }) => "an unknown request".to_owned(),
             Err(error) => format!("an unreadable request: {error}"),
         };
     }

@@ -21,7 +21,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use clock::{Random, Timestamp};
 use parking_lot::Mutex;
-use prost::Message;
 use raft_groups::{Class, NodeId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -285,9 +284,10 @@ impl Shared {
         timeout: Duration,
     ) -> Result<NodeAnswerKind, String> {
         let body = NodeRequest::encode_kind(kind);
+        let span = traces::span!("node request", node);
         let answer =
             self.transport.call(NodeId(node), Class::Kv, body, timeout).await.map_err(|error| error.to_string())?;
-        let answer = NodeAnswer::decode(answer).map_err(|error| error.to_string())?;
+        let answer = span.in_scope(|| NodeAnswer::receive(answer)).map_err(|error| error.to_string())?;
         answer.kind.ok_or_else(|| "its answer is of a newer version".to_owned())
     }
 

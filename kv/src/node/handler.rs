@@ -8,6 +8,7 @@ use clock::Interval;
 use prost::Message;
 use raft_groups::progress::{self, Bridge};
 use raft_groups::{Class, Handler, NodeId};
+use traces::{Instrument, Span, Trace};
 
 use super::Shared;
 use super::upgrade::Upgrade;
@@ -43,73 +44,81 @@ impl Handler for KvHandler {
         let node = self.node.upgrade().ok_or("the node is shutting down")?;
         let request = NodeRequest::decode(body).map_err(|error| format!("unreadable request: {error}"))?;
         let kind = request.kind.ok_or("unknown request type; the sender may run a newer version")?;
-        let failed = |error| NodeAnswerKind::Error(WireError { kind: Some(error) });
-        let answer = match kind {
-            NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
-                Ok(response) => NodeAnswerKind::Batch(node.with_descriptor(from, response)),
-                Err(error) => failed(error),
-            },
-            NodeRequestKind::Ping(_) => NodeAnswerKind::Done(Pong {}),
-            NodeRequestKind::Join(join) => node.let_in(join).await.map_or_else(failed, NodeAnswerKind::Joined),
-            NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
-            NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
-            NodeRequestKind::Discover(asked) => NodeAnswerKind::Known(node.discovered(asked)),
-            NodeRequestKind::Announce(announce) => {
-                node.meet(&announce.node).await;
-                NodeAnswerKind::Known(node.known())
-            }
-            NodeRequestKind::Removed(removed) => {
-                node.store.told_of_removal(&removed.descriptor);
-                NodeAnswerKind::Done(Pong {})
-            }
-            NodeRequestKind::Measure(measure) => NodeAnswerKind::Measured(node.measure(measure)),
-            NodeRequestKind::ReadClock(_) => {
-                let Interval { earliest_ns, latest_ns } = node.hlc.interval();
-                NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared: node.hlc.is_shared() })
-            }
-            NodeRequestKind::CheckRange(check) => {
-                node.check_range(check.range_id).await.map_or_else(failed, NodeAnswerKind::RangeChecked)
-            }
-            NodeRequestKind::AskCheck(ask) => NodeAnswerKind::Check(node.answer_check(ask).into()),
-            NodeRequestKind::ReadChecked(read) => NodeAnswerKind::Piece(node.answer_piece(read).await?),
-            NodeRequestKind::ListNodes(_) => NodeAnswerKind::Nodes(node.node_list()),
-            NodeRequestKind::SetMembership(set) => match node.decide_membership(set.node_id, set.membership()).await {
-                Ok(replicas) => NodeAnswerKind::MembershipSet(MembershipSet { replicas }),
-                Err(error) => failed(error),
-            },
-            NodeRequestKind::Drain(request) => {
-                super::drain::step(&node, request.force).await.map_or_else(failed, NodeAnswerKind::Drained)
-            }
-            NodeRequestKind::SummarizeLiveness(since) => {
-                node.summarize_liveness(since).await.map_or_else(failed, NodeAnswerKind::Liveness)
-            }
-            NodeRequestKind::ConfirmIdle(asked) => NodeAnswerKind::Closed(super::idle_closing::confirm(&node, asked)),
-            NodeRequestKind::ClosedDelta(delta) => {
-                NodeAnswerKind::ClosedDelta(super::idle_closing::answer_delta(&node, from.0, delta))
-            }
-            NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
-            NodeRequestKind::PushClosed(closed) => node.learn_closed(closed),
-            NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
-            NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
-            NodeRequestKind::PrepareMerge(right) => {
-                node.store.prepare_merge(&right).await?;
-                NodeAnswerKind::Done(Pong {})
-            }
-            NodeRequestKind::AwaitReplicas(wanted) => {
-                node.store.wait_for_replicas(&wanted.range_ids).await?;
-                NodeAnswerKind::Done(Pong {})
-            }
-            NodeRequestKind::Hibernate(at) => {
-                // Not as a part of the call, which may be given up half-way.
-                let store = node.store.clone();
-                node.tasks.spawn("hibernate", async move { store.hibernate(at.range_id, at.index).await });
-                NodeAnswerKind::Done(Pong {})
-            }
-            NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
-        };
+        let trace = request.is_traced.then(|| Trace::start(node.identity.node_id));
+        let span = trace.as_ref().map_or_else(Span::none, Trace::span);
+        let answer = std::pin::pin!(answer(&node, from, kind)).instrument(span).await?;
+
+        let spans = trace.map(|trace| trace.finish("remote handler").spans).unwrap_or_default();
         let scheduler_delay_us = node.store.load().own_delay().as_micros() as u64;
-        Ok(NodeAnswer { kind: Some(answer), scheduler_delay_us }.encode_to_vec().into())
+        Ok(NodeAnswer { kind: Some(answer), scheduler_delay_us, spans }.encode_to_vec().into())
     }
+}
+
+async fn answer(node: &Arc<Shared>, from: NodeId, kind: NodeRequestKind) -> Result<NodeAnswerKind, String> {
+    let failed = |error| NodeAnswerKind::Error(WireError { kind: Some(error) });
+    Ok(match kind {
+        NodeRequestKind::Batch(batch) => match node.serve_remote(from, batch).await {
+            Ok(response) => NodeAnswerKind::Batch(node.with_descriptor(from, response)),
+            Err(error) => failed(error),
+        },
+        NodeRequestKind::Ping(_) => NodeAnswerKind::Done(Pong {}),
+        NodeRequestKind::Join(join) => node.let_in(join).await.map_or_else(failed, NodeAnswerKind::Joined),
+        NodeRequestKind::ReadZones(_) if node.refresh_zones().await => NodeAnswerKind::Done(Pong {}),
+        NodeRequestKind::ReadZones(_) => return Err("failed to read the zone configurations".to_owned()),
+        NodeRequestKind::Discover(asked) => NodeAnswerKind::Known(node.discovered(asked)),
+        NodeRequestKind::Announce(announce) => {
+            node.meet(&announce.node).await;
+            NodeAnswerKind::Known(node.known())
+        }
+        NodeRequestKind::Removed(removed) => {
+            node.store.told_of_removal(&removed.descriptor);
+            NodeAnswerKind::Done(Pong {})
+        }
+        NodeRequestKind::Measure(measure) => NodeAnswerKind::Measured(node.measure(measure)),
+        NodeRequestKind::ReadClock(_) => {
+            let Interval { earliest_ns, latest_ns } = node.hlc.interval();
+            NodeAnswerKind::Clock(ClockReading { earliest_ns, latest_ns, is_shared: node.hlc.is_shared() })
+        }
+        NodeRequestKind::CheckRange(check) => {
+            node.check_range(check.range_id).await.map_or_else(failed, NodeAnswerKind::RangeChecked)
+        }
+        NodeRequestKind::AskCheck(ask) => NodeAnswerKind::Check(node.answer_check(ask).into()),
+        NodeRequestKind::ReadChecked(read) => NodeAnswerKind::Piece(node.answer_piece(read).await?),
+        NodeRequestKind::ListNodes(_) => NodeAnswerKind::Nodes(node.node_list()),
+        NodeRequestKind::SetMembership(set) => match node.decide_membership(set.node_id, set.membership()).await {
+            Ok(replicas) => NodeAnswerKind::MembershipSet(MembershipSet { replicas }),
+            Err(error) => failed(error),
+        },
+        NodeRequestKind::Drain(request) => {
+            super::drain::step(node, request.force).await.map_or_else(failed, NodeAnswerKind::Drained)
+        }
+        NodeRequestKind::SummarizeLiveness(since) => {
+            node.summarize_liveness(since).await.map_or_else(failed, NodeAnswerKind::Liveness)
+        }
+        NodeRequestKind::ConfirmIdle(asked) => NodeAnswerKind::Closed(super::idle_closing::confirm(node, asked)),
+        NodeRequestKind::ClosedDelta(delta) => {
+            NodeAnswerKind::ClosedDelta(super::idle_closing::answer_delta(node, from.0, delta))
+        }
+        NodeRequestKind::Peer(question) => NodeAnswerKind::Peer(node.answer_peer(question).await?),
+        NodeRequestKind::PushClosed(closed) => node.learn_closed(closed),
+        NodeRequestKind::AskClosed(ask) => NodeAnswerKind::Closed(node.answer_closed(&ask)),
+        NodeRequestKind::Explain(explain) => NodeAnswerKind::Explained(node.explain(explain.range_id)),
+        NodeRequestKind::PrepareMerge(right) => {
+            node.store.prepare_merge(&right).await?;
+            NodeAnswerKind::Done(Pong {})
+        }
+        NodeRequestKind::AwaitReplicas(wanted) => {
+            node.store.wait_for_replicas(&wanted.range_ids).await?;
+            NodeAnswerKind::Done(Pong {})
+        }
+        NodeRequestKind::Hibernate(at) => {
+            // Not as a part of the call, which may be given up half-way.
+            let store = node.store.clone();
+            node.tasks.spawn("hibernate", async move { store.hibernate(at.range_id, at.index).await });
+            NodeAnswerKind::Done(Pong {})
+        }
+        NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
+    })
 }
 
 /// Whether a batch is of a few single keys, or of a small page. That takes some hundreds of microseconds to evaluate, unless the values

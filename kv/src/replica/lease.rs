@@ -213,7 +213,7 @@ impl Replica {
     /// The lease, once it covers the timestamp.
     pub(super) async fn lease_for(&self, at: Timestamp) -> Result<HeldLease, KvError> {
         self.wait_until_servable(at).await?;
-        let mut patience = LEADER_PATIENCE;
+        let (mut patience, mut span) = (LEADER_PATIENCE, None);
         loop {
             let changed = self.changed.notified();
             tokio::pin!(changed);
@@ -224,6 +224,7 @@ impl Replica {
             if self.is_shut_down() {
                 return Err(self.not_leaseholder(0));
             }
+            span.get_or_insert_with(|| traces::span!("lease wait"));
             match self.lease_step()? {
                 Step::AwaitChange => {
                     let _ = tokio::time::timeout(LOOK_AGAIN, changed).await;

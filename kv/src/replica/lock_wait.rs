@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use traces::{Instrument, field};
+
 use super::Replica;
 use crate::api::{BatchRequest, KvError};
 use crate::concurrency::lock_table::Blocked;
@@ -26,7 +28,10 @@ impl Replica {
             random: &self.random,
             push_delay: Duration::from_millis(self.settings.push_delay_ms),
         };
-        waiter.wait(blocked, batch).await.map(|()| timer.map_or(Duration::ZERO, |timer| timer.begun.elapsed()))
+        let _span = traces::span!("lock wait", holder = blocked.conflict().other.map(field::display));
+        // A long wait pushes the holder again and again, which would crowd out the trace's other spans.
+        let waited = waiter.wait(blocked, batch).instrument(traces::suspended()).await;
+        waited.map(|()| timer.map_or(Duration::ZERO, |timer| timer.begun.elapsed()))
     }
 }
 

@@ -140,6 +140,7 @@ impl Replica {
         command.closed_timestamp = Some(self.closed_timestamp()).filter(|closed| !closed.is_min());
         let bytes = command.encoded_len();
         size_limits::check_command(&command, bytes)?;
+        let _span = traces::span!("Raft replication", bytes, voters = self.view.read().descriptor.voters().count());
         let (done, mut outcome) = oneshot::channel();
         let (own, waiter) = (command.proposal, Waiter { latches: Some(latches), lock_updates, done: Some(done) });
         let (proposal, encoded) = if bytes <= KEPT_COMMAND_BYTES {

@@ -385,6 +385,7 @@ impl Replica {
         times: Times,
         known: &[Resolution],
     ) -> Result<Evaluated, Refusal> {
+        let _span = traces::span!("evaluate");
         if !batch.exceeds_keys(EVALUATED_INLINE) {
             return self.evaluate(batch, times, known);
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use raft_groups::{Class, NetworkError, NodeId, progress};
+use traces::Instrument;
 
 use super::cache::CachedRange;
 use super::circuit_breaker::Approach;
@@ -77,7 +78,7 @@ impl Router {
                 };
                 let verdict = {
                     let attempt = pin!(self.try_node(node, &range, batch, state));
-                    progress::observe(attempt, extend).await
+                    progress::observe(pin!(attempt.instrument(trace::span(node, batch))), extend).await
                 };
                 extending_attempts += u32::from(has_extended);
 
@@ -300,7 +301,7 @@ impl Router {
                 self.breaker.trip(node.0);
             }
         })?;
-        let answer = NodeAnswer::decode(answer);
+        let answer = NodeAnswer::receive(answer);
         if let (Ok(answer), Some(local)) = (&answer, self.local.get().and_then(std::sync::Weak::upgrade)) {
             local.note_peer_delay(batch, Duration::from_micros(answer.scheduler_delay_us));
         }

@@ -49,6 +49,7 @@ pub(super) async fn serve(
     let is_bulk = delay.class == WorkClass::Bulk;
     let bulk_bytes = if is_bulk { batch.written_bytes() } else { 0 };
 
+    let span = traces::span!("admission wait", class = ?delay.class);
     if delay.is_queued {
         store.queue.wait(batch, delay.class, timeout).await?;
     }
@@ -56,6 +57,7 @@ pub(super) async fn serve(
         pace(store, held, BulkWindow::patience(bulk_bytes, time_left())).await;
     }
 
+    drop(span);
     let admitted = now();
     let mut batch = Cow::Borrowed(batch);
     if admitted - arrived > NEGLIGIBLE_WAIT {

@@ -10,14 +10,20 @@ use kv::message::*;
 use kv::replica::ClosedTimestamp;
 use kv::settings::SettingRow;
 use kv::version::VersionRecord;
+use traces::{Attribute, SpanRecord};
 
 #[test]
 fn node_rpcs() {
     let mut golden = golden::open!("node_rpcs");
 
     golden::fields! { golden:
-        NodeRequest { kind: Some(NodeRequestKind::Batch(BatchRequest::default())) }
-        NodeAnswer { kind: Some(NodeAnswerKind::Batch(BatchResponse::default())), scheduler_delay_us: U64 }
+        NodeRequest { kind: Some(NodeRequestKind::Batch(BatchRequest::default())), is_traced: true }
+        NodeAnswer { kind: Some(NodeAnswerKind::Batch(BatchResponse::default())), scheduler_delay_us: U64, spans: vec![SpanRecord::default()] }
+        SpanRecord {
+            id: U32, parent_id: U32, node_id: U64, name: text(), start_micros: U64, duration_micros: U64,
+            attributes: vec![Attribute::default()],
+        }
+        Attribute { name: text(), value: text() }
         ClockReading { earliest_ns: U64, latest_ns: U64, is_shared: true }
         Join {
             address: text(), locality: Locality { tiers: vec![Tier::default()] }, format_version: U32,
@@ -70,7 +76,7 @@ fn node_rpcs() {
         AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()), SummarizeLiveness(TIMESTAMP),
         ClosedDelta(ClosedDelta::default()),
     };
-    golden.oneof(|kind| NodeRequest { kind }, variants);
+    golden.oneof(|kind| NodeRequest { kind, is_traced: false }, variants);
 
     let variants = golden::variants! { NodeAnswerKind:
         Batch(BatchResponse::default()), Error(WireError::default()), Joined(Joined::default()),

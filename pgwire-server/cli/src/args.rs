@@ -310,6 +310,18 @@ pub(super) struct Start {
     /// Directory for `nodelocal://` backups on this node, or `disabled`. [default: `extern` in the data directory]
     #[arg(long, value_name = "DIR", env = "MERIDIAN_EXTERNAL_IO_DIR")]
     pub external_io_dir: Option<PathBuf>,
+    /// Base URL of an OpenTelemetry collector (OTLP over HTTP) that receives statement traces.
+    #[arg(long, value_name = "URL", env = "MERIDIAN_OTLP_ENDPOINT", hide_env_values = true)]
+    pub otlp_endpoint: Option<String>,
+    /// HTTP headers for the collector, as `name=value,name=value`. Give credentials in the environment variable.
+    #[arg(
+        long,
+        value_name = "HEADERS",
+        env = "MERIDIAN_OTLP_HEADERS",
+        hide_env_values = true,
+        requires = "otlp_endpoint"
+    )]
+    pub otlp_headers: Option<String>,
     /// Listen address for SQL clients.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7432")]
     pub sql_addr: SocketAddr,

@@ -17,6 +17,7 @@ use pgwire_server::node::{
     Beginning, Decommissioned, FileBudget, MemoryBudget, NodeOptions, NodeTime, OpenRocksDb, Runtimes, SecurityMode,
     StartingNode, UNKEPT_CLOCK_ERROR, machine_bytes,
 };
+use pgwire_server::otlp::Collector;
 
 pub(super) fn run_single(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     if !start.join.is_empty() {
@@ -179,6 +180,10 @@ fn options(
         data: start.data,
         store,
         external_io_dir: start.external_io_dir,
+        trace_collector: start
+            .otlp_endpoint
+            .map(|url| Collector::new(&url, start.otlp_headers.as_deref()))
+            .transpose()?,
         sql_addr: start.sql_addr,
         rpc_addr: start.rpc_addr,
         advertise_addr: start.advertise_addr,

@@ -49,6 +49,7 @@ use pgwire::messages::startup::ParameterStatus;
 use raft_groups::network::SocketHandle;
 use sql::{CancelToken, Disconnect, Session, SqlError, SqlNode, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
+use traces::Instrument;
 
 use crate::access::Access;
 use crate::admission::{Admission, Ticket};
@@ -220,7 +221,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 continue;
             }
             let simple = matches!(message, Frontend::Query(_) | Frontend::PassedOver { kind: b'Q', .. });
-            match AssertUnwindSafe(self.handle(message)).catch_unwind().await {
+            let span = self.session.trace_span();
+            let handled = std::pin::pin!(AssertUnwindSafe(self.handle(message)).catch_unwind()).instrument(span).await;
+            match handled {
                 Ok(Ok(())) => {}
                 Ok(Err(Failure::Wire(error))) => return Err(error),
                 // It was cancelled for that, most likely.
@@ -248,6 +251,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Tells the client of an error that ends its connection.
     async fn end_with(&mut self, error: &SqlError) -> Result<(), WireError> {
         self.disconnect = Disconnect::Fatal;
+        self.session.end_trace(Some(error.code));
         self.shared.metrics.statement_failed(error.code);
         self.framed.send(&backend::error("FATAL", error));
         Ok(self.framed.flush().await?)
@@ -331,7 +335,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.close(target);
                 Ok(())
             }
-            Frontend::Flush => Ok(self.framed.flush().await?),
+            Frontend::Flush => {
+                // The client may take its time before the next message.
+                self.session.end_trace(None);
+                Ok(self.framed.flush().await?)
+            }
             Frontend::Sync => self.sync().await,
             // What is left of a COPY that failed.
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => Ok(()),
@@ -367,6 +375,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let error = &self.session.in_words(error.clone()).await;
         self.portals.remove("");
         self.session.fail().await;
+        self.session.end_trace(Some(error.code));
         self.drop_closed_portals();
         self.shared.metrics.statement_failed(error.code);
         self.send_notices();
@@ -380,6 +389,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     async fn ready(&mut self) -> Result<(), WireError> {
+        self.session.end_trace(None);
         self.follow_tcp_settings();
         self.send_notices();
         let status = match self.session.transaction_status() {

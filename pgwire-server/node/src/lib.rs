@@ -22,6 +22,7 @@ pub mod logging;
 pub mod metrics;
 pub mod mutants;
 pub mod node;
+pub mod otlp;
 mod sync_hook;
 pub mod version;
 pub mod wire;

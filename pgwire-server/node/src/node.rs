@@ -76,6 +76,8 @@ pub struct NodeOptions {
     pub store: StoreOptions,
     /// The root of `nodelocal://` destinations: `extern` in the data directory by default, and none if it is `disabled`.
     pub external_io_dir: Option<PathBuf>,
+    /// Where statement traces are exported.
+    pub trace_collector: Option<crate::otlp::Collector>,
     /// Where clients connect.
     pub sql_addr: SocketAddr,
     /// Where other nodes connect.
@@ -359,6 +361,7 @@ impl StartingNode {
         let _ = http_state.transactions.set(counts);
         let _ = http_state.node.set(NodeProbe::new(&kv, &shared));
         shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
+        self.options.trace_collector.into_iter().for_each(|collector| collector.export(&shared.sql, &self.http));
         sql_port.open(Arc::clone(&shared));
         drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
         let kv = Arc::new(kv);

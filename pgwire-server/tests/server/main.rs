@@ -30,6 +30,7 @@ mod stores;
 mod support;
 mod temp_file_limit;
 mod time_zones;
+mod traces;
 mod transfer;
 mod undo;
 #[cfg(target_os = "linux")]

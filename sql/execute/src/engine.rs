@@ -15,6 +15,8 @@ pub(crate) use key_filter::KeyFilter;
 pub(crate) use semi_join::with_early_exit;
 pub(crate) use streams::Plan;
 
+mod task_tracer;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,6 +47,8 @@ pub(crate) struct Engine {
 
 impl Engine {
     pub fn new(spill_space: SpillSpace) -> Result<Engine, SqlError> {
+        // It fails only if another node in this process has set it.
+        let _ = datafusion::common::runtime::set_join_set_tracer(&task_tracer::TaskTracer);
         let runtime = RuntimeEnvBuilder::new().with_disk_manager_builder(spill::disk_manager(&spill_space));
         Ok(Engine { runtime: runtime.build().map_err(from_datafusion)?, config: config(), spill_space })
     }

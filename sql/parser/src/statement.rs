@@ -196,6 +196,10 @@ pub enum SessionsStatement {
     ShowHotKeys,
     /// `SHOW CONFLICTS`.
     ShowConflicts,
+    /// `SHOW TRACES`.
+    ShowTraces,
+    /// `SHOW TRACE ['id']`. Without an ID, the session's latest.
+    ShowTrace(Option<u128>),
     /// `CANCEL QUERY pid`.
     CancelQuery(u64),
     /// `CANCEL SESSION pid`.

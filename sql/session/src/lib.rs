@@ -33,3 +33,4 @@ pub use session::{
     TransactionStatus,
 };
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};
+pub use sql_stats::{StatementTrace, TraceSummary};

@@ -35,6 +35,7 @@ mod schema_jobs;
 mod settings;
 mod signals;
 mod statement_log;
+mod statement_trace;
 mod stoppable;
 mod table_use;
 mod temporary;
@@ -198,6 +199,7 @@ pub struct Session {
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
     tracker: tracking::Tracker,
+    tracer: statement_trace::Tracer,
     audit: AuditTrail,
 }
 
@@ -247,6 +249,7 @@ impl Session {
             created_job: None,
             timed_statement: None,
             tracker: tracking::Tracker::default(),
+            tracer: statement_trace::Tracer::default(),
             audit: AuditTrail::default(),
             parameter_changes: Vec::new(),
         })
@@ -266,6 +269,7 @@ impl Session {
     /// As [`Session::parse`]; 57014, 53200.
     pub async fn parse_in_time(&self, sql: String, options: &ExecuteOptions) -> Result<Vec<Statement>, SqlError> {
         self.update_share();
+        let _span = traces::span!("parse");
         let hold = self.memory.hold(sql.len())?;
         let has_escapes = self.settings.base().settings.changed("standard_conforming_strings").is_some();
         if sql.len() <= LONG_TEXT_BYTES {

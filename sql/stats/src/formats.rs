@@ -9,8 +9,33 @@ fn statistics_messages() {
     let mut golden = golden::open!("statistics_messages");
     golden.json_variants(golden::variants! { Request:
         Statements, StatementsInfo, Databases, Relations(5), ResetStatements(10, 5, 77), ResetCounters(5, Some(16_384)),
-        Conflicts,
+        Conflicts, Traces, Trace([7; 16]),
     });
+
+    let attribute = golden.json("Attribute", traces::Attribute { name: "range".into(), value: "7".into() });
+    let span = traces::SpanRecord {
+        id: 2,
+        parent_id: 1,
+        node_id: 3,
+        name: "range request".into(),
+        start_micros: 40,
+        duration_micros: 500,
+        attributes: vec![attribute],
+    };
+    let summary = crate::TraceSummary {
+        id: format!("{:032x}", 77),
+        node_id: 1,
+        backend_pid: 9,
+        user_id: 10,
+        user: "ann".into(),
+        database: "shop".into(),
+        started_micros: 100,
+        duration_micros: 600,
+        statement: Some("SELECT $1".into()),
+        error_code: Some("57014".into()),
+    };
+    let (summary, span) = (golden.json("TraceSummary", summary), golden.json("SpanRecord", span));
+    golden.json("StatementTrace", crate::StatementTrace { summary, spans: vec![span] });
 
     let node = NodeStats::new(100);
     let key =

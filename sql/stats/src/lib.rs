@@ -13,6 +13,7 @@ mod counters;
 mod formats;
 mod latency;
 mod report;
+mod statement_traces;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -22,5 +23,6 @@ pub use conflicts::{ConflictCounts, ConflictReport, Conflicts};
 pub use counters::{Counter, Counters, Counts, DatabaseReport, Recorder, RelationKey, RelationReport};
 pub use latency::Latencies;
 pub use report::{NodeStats, Report, Request};
+pub use statement_traces::{StatementTrace, TraceSummary, Traces};
 pub use statements::{Execution, PlanSample, StatementKey, StatementReport, Statements, query_id};
 pub use transaction::{Fetched, ObjectStats, RowChanges, TableChanges, TransactionStats};

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::conflicts::{ConflictReport, Conflicts};
 use crate::counters::{Counters, DatabaseReport, RelationKey, RelationReport};
+use crate::statement_traces::{StatementTrace, Traces};
 use crate::statements::{StatementReport, Statements};
 
 /// A request to one node.
@@ -34,6 +35,12 @@ pub enum Request {
     /// The transactions that have waited for locks or lost conflicts. Nodes of cluster version 5 refuse this.
     #[serde(rename = "Conflicts")]
     Conflicts,
+    /// All statement traces, without their spans. Nodes of cluster version 5 refuse this.
+    #[serde(rename = "Traces")]
+    Traces,
+    /// The statement trace with these bytes as its ID. Nodes of cluster version 5 refuse this.
+    #[serde(rename = "Trace")]
+    Trace([u8; 16]),
 }
 
 /// The answer of one node or several. Parts that were not requested are empty.
@@ -60,6 +67,9 @@ pub struct Report {
     /// Each list of statements occurs once.
     #[serde(rename = "conflicts", default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<ConflictReport>,
+    /// In no order.
+    #[serde(rename = "traces", default, skip_serializing_if = "Vec::is_empty")]
+    pub traces: Vec<StatementTrace>,
 }
 
 impl Report {
@@ -85,6 +95,7 @@ impl Report {
             sum.databases.extend(report.databases);
             sum.relations.extend(report.relations);
             sum.backends.extend(report.backends);
+            sum.traces.extend(report.traces);
             sum.since_micros = sum.since_micros.max(report.since_micros);
         }
         Report { statements: statements.into_values().collect(), conflicts: conflicts.into_values().collect(), ..sum }
@@ -99,6 +110,8 @@ pub struct NodeStats {
     pub counters: Counters,
     /// By kind of transaction.
     pub conflicts: Conflicts,
+    /// The latest traced statements.
+    pub traces: Traces,
     started_micros: i64,
     statements_reset_micros: AtomicI64,
 }
@@ -110,6 +123,7 @@ impl NodeStats {
             statements: Statements::default(),
             counters: Counters::default(),
             conflicts: Conflicts::default(),
+            traces: Traces::default(),
             started_micros: now_micros,
             statements_reset_micros: now_micros.into(),
         }
@@ -125,6 +139,8 @@ impl NodeStats {
                 report.since_micros = self.statements_reset_micros.load(Ordering::Relaxed);
             }
             Request::Conflicts => report.conflicts = self.conflicts.reports(&self.statements, now_micros),
+            Request::Traces => report.traces = self.traces.summaries(),
+            Request::Trace(id) => report.traces.extend(self.traces.find(u128::from_be_bytes(id))),
             Request::Databases => report.databases = self.counters.databases(),
             Request::Relations(database_id) => report.relations = self.counters.relations(database_id),
             Request::ResetStatements(0, 0, 0) => {

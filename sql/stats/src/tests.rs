@@ -63,3 +63,19 @@ fn conflicts_are_bounded_and_expire() {
     assert_eq!((kept.len(), kept[0].statements[0].query_id), (crate::conflicts::ENTRIES_MAX, 800));
     assert_eq!(node.answer(crate::Request::Conflicts, 3_600_000_989).conflicts.len(), 10);
 }
+
+#[test]
+fn old_traces_make_room_by_count_and_by_size() {
+    let traces = crate::Traces::default();
+    let record = |id: u128, spans: usize| {
+        let summary = crate::TraceSummary { id: format!("{id:032x}"), ..Default::default() };
+        traces.record(crate::StatementTrace { summary, spans: vec![Default::default(); spans] }.into());
+    };
+
+    (0..1_001).for_each(|id| record(id, 1));
+    assert_eq!((traces.find(0), traces.find(1).map(|trace| trace.spans.len())), (None, Some(1)));
+
+    (2_000..2_030).for_each(|id| record(id, 2_000));
+    assert_eq!(traces.summaries().len(), 25);
+    assert!(traces.find(2_004).is_none() && traces.find(2_029).is_some());
+}

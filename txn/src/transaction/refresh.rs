@@ -208,7 +208,8 @@ impl Transaction {
         }
         let mut lost = 0;
         loop {
-            match self.send(self.gateway.header(Some(meta.clone())), requests.clone()).await {
+            let sent = self.send(self.gateway.header(Some(meta.clone())), requests.clone());
+            match traces::Instrument::instrument(sent, traces::span!("refresh")).await {
                 Ok(response) => {
                     self.gateway.counts.lock().refreshes += 1;
                     self.state.lock().absorb(&response);

@@ -76,6 +76,7 @@ impl Cluster<'_> {
             data,
             store: StoreOptions { rocksdb: self.rocksdb, ..StoreOptions::default() },
             external_io_dir: None,
+            trace_collector: None,
             sql_addr: local(demo.sql_port + index as u16),
             rpc_addr: local(0),
             advertise_addr: None,

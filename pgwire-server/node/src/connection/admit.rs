@@ -26,6 +26,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// # Errors
     /// 53000, 57014, 25P04.
     pub(super) async fn wait_for_admission(&mut self, cancel: &CancelToken) -> Result<(), SqlError> {
+        let _span = traces::span!("admission wait");
         let role = Claimant::of(self.session.share());
         let admitted = pin!(self.shared.admission.clone().admit(role, Patience::of(&self.session.timeouts())));
         let mut deadline = self.session.deadline(&self.options(false, cancel));

@@ -94,6 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return Err(SqlError::new("42601", "cannot insert multiple commands into a prepared statement").into());
         }
         let statement = statements.pop().unwrap_or_else(Statement::empty);
+        self.session.trace_statement(&statement);
         let cancel = self.begin_cancellable();
         let options = self.options(false, &cancel);
         let prepared =
@@ -138,6 +139,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     pub(super) async fn bind(&mut self, bind: Bind) -> Result<(), Failure> {
         let prepared = self.session.prepared(&bind.statement)?;
+        self.session.trace_statement(&prepared.statement);
         let given: usize = bind.parameters.iter().flatten().map(Bytes::len).sum();
         let params_bytes = 2 * given + bind.parameters.len() * size_of::<Datum>();
         let mut hold = self.session.memory().hold(PORTAL_BYTES + bind.portal.len() + params_bytes)?;
@@ -198,6 +200,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return Err(no_portal(name).into());
         }
 
+        if let Some(portal) = &portal {
+            self.session.trace_statement(&portal.prepared.statement);
+        }
+
         let cancel = self.begin_cancellable();
         let is_refused =
             is_failed && !portal.as_ref().is_some_and(|portal| portal.prepared.statement.ends_transaction());
@@ -225,7 +231,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             && self.framed.peek_kind().is_some_and(|kind| kind != b'S')
             && let count @ 1.. = self.session.lookahead()
         {
-            Box::pin(self.execute_ahead(count)).await?;
+            // The group's work goes into the trace of its first statement.
+            let span = self.session.trace_span();
+            traces::Instrument::instrument(Box::pin(self.execute_ahead(count)), span).await?;
         }
         Ok(())
     }
@@ -302,6 +310,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         let view = self.session.timeless_view();
         let (mut left, mut count) = (if max_rows == 0 { u64::MAX } else { u64::from(max_rows) }, 0);
+        let span = traces::span!("send rows");
         while left > 0 {
             if running.held.is_empty() {
                 match next_batch(&mut self.framed, &mut running.rows, cancel).await? {
@@ -320,9 +329,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             count += sent;
             left -= sent;
         }
+        drop(span);
         running.returned += count;
         if left == 0 {
             running.measured = self.session.suspend_statement(count);
+            self.session.end_trace(None);
             self.framed.send(&PortalSuspended::new());
             return Ok(());
         }
@@ -339,6 +350,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) fn complete(&mut self, tag: String) {
         let now = tokio::time::Instant::now();
         self.session.complete_statement(&tag, now);
+        self.session.end_trace(None);
         self.send_notices();
         self.framed.send(&CommandComplete::new(tag));
         self.shared.metrics.statement_done(now - self.begun);

@@ -184,6 +184,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         rows: &mut RowStream,
         cancel: &CancelToken,
     ) -> Result<u64, Failure> {
+        let _span = traces::span!("send rows");
         let (view, mut count) = (self.session.timeless_view(), 0);
         while let Some(batch) = next_batch(&mut self.framed, rows, cancel).await? {
             let limits = (&self.session, &self.options(false, cancel));

@@ -6,6 +6,7 @@ use pgwire::messages::response::EmptyQueryResponse;
 use sql::cpu::TimeSlice;
 use sql::{ExecuteOptions, Outcome, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
+use traces::Instrument;
 
 use super::rows::Formats;
 use super::{Connection, Failure, watched};
@@ -24,7 +25,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut slice = TimeSlice::begin();
         for (index, statement) in statements.into_iter().enumerate() {
             slice.give_way().await;
-            self.simple_statement(statement, index == last, last > 0).await?;
+            let span = self.session.trace_span();
+            self.session.trace_statement(&statement);
+            pin!(self.simple_statement(statement, index == last, last > 0)).instrument(span).await?;
         }
         self.session.sync().await?;
         Ok(self.ready().await?)

@@ -90,6 +90,7 @@ impl CatalogManager {
             return if is_free() { Ok(()) } else { Err(SqlError::lock_timeout()) };
         }
 
+        let _span = traces::span!("table lock wait", table_id = tables.first());
         let freed = async {
             let mut changes = self.changed.subscribe();
             let interval = Duration::from_millis(2 * self.settings.catalog_poll_ms);

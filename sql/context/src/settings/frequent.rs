@@ -23,6 +23,8 @@ pub struct Frequent {
     pub logs_durations: bool,
     /// `log_min_duration_statement`: whether it is other than -1.
     pub logs_slow_statements: bool,
+    /// `statement_trace.enabled`.
+    pub traces_statements: bool,
     /// `pg_stat_statements.track`.
     pub track: Track,
     /// `pg_stat_statements.track_utility`.
@@ -78,6 +80,7 @@ impl Default for Frequent {
             logs_statements: false,
             logs_durations: false,
             logs_slow_statements: false,
+            traces_statements: false,
             track: Track::Top,
             tracks_utility: true,
             tracks_counts: true,
@@ -97,6 +100,7 @@ impl Frequent {
             ("log_statement", _) => self.logs_statements = value != "none",
             ("log_duration", _) => self.logs_durations = value == "on",
             ("log_min_duration_statement", _) => self.logs_slow_statements = value != "-1",
+            ("statement_trace.enabled", _) => self.traces_statements = value == "on",
             ("pg_stat_statements.track", "none") => self.track = Track::None,
             ("pg_stat_statements.track", "all") => self.track = Track::All,
             ("pg_stat_statements.track", _) => self.track = Track::Top,

@@ -59,6 +59,7 @@ fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
         logs_statements: false,
         logs_durations: false,
         logs_slow_statements: false,
+        traces_statements: false,
         track: Track::Top,
         tracks_utility: true,
         tracks_counts: true,

@@ -40,6 +40,7 @@ impl Peers {
     pub async fn statistics(&self, request: Request, asker: &Activity) -> Report {
         let consequence = match request {
             Request::ResetStatements(..) | Request::ResetCounters(..) => "Its statistics may not have been reset.",
+            Request::Traces | Request::Trace(_) => "Its traces are left out.",
             _ => "The totals do not include the work of its sessions.",
         };
         Report::merged(self.collect_reports::<Report>(Service::Statistics, encode(&request), asker, consequence).await)

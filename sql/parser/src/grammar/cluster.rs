@@ -5,7 +5,7 @@
 //!   SET CLUSTER SETTING a.b.c {= | TO} {value | DEFAULT}      RESET CLUSTER SETTING a.b.c
 //!   SHOW CLUSTER SETTING a.b.c                                SHOW [ALL] CLUSTER SETTINGS
 //!   SHOW {CLUSTER | NODES | CLOCK}                            SHOW RANGE n WHY
-//!   SHOW {SESSIONS | TRANSACTIONS | LOCKS | HOT KEYS | CONFLICTS}
+//!   SHOW {SESSIONS | TRANSACTIONS | LOCKS | HOT KEYS | CONFLICTS | TRACES | TRACE ['id']}
 //!   SHOW [HOT] RANGES [FROM t] [IN LOCALITY '…']              SHOW CREATE [TABLE] t
 //!   SHOW {TABLES | SCHEMAS | DATABASES | INDEXES | COLUMNS | SEQUENCES | USERS | ROLES} [FROM t]
 //!   SHOW {setting | ALL}
@@ -46,6 +46,22 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::SetClusterSetting { name, value: self.text_or_default()? })
     }
 
+    fn trace_id(&mut self) -> Result<Option<u128>> {
+        if !self.at(crate::lexer::STRING) {
+            return Ok(None);
+        }
+        let text = self.string()?;
+        let is_id = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+        match u128::from_str_radix(&text, 16) {
+            Ok(id) if is_id => Ok(Some(id)),
+            _ => Err(sql_error::SqlError::new(
+                sql_error::code::INVALID_PARAMETER_VALUE,
+                "a trace ID has 32 hexadecimal digits",
+            )
+            .hint("SHOW TRACES lists the IDs.")),
+        }
+    }
+
     /// `SHOW …`.
     pub(super) fn show(&mut self) -> Result<StatementKind> {
         self.advance();
@@ -71,6 +87,8 @@ impl Grammar<'_, '_> {
             _ if self.take("locks") => StatementKind::Sessions(SessionsStatement::ShowLocks),
             _ if self.take("hot keys") => StatementKind::Sessions(SessionsStatement::ShowHotKeys),
             _ if self.take("conflicts") => StatementKind::Sessions(SessionsStatement::ShowConflicts),
+            _ if self.take("traces") => StatementKind::Sessions(SessionsStatement::ShowTraces),
+            _ if self.take("trace") => StatementKind::Sessions(SessionsStatement::ShowTrace(self.trace_id()?)),
             _ if self.take("transactions") => StatementKind::Sessions(SessionsStatement::ShowTransactions),
             _ if self.take("all") => StatementKind::ShowSetting { name: "all".to_owned() },
             ("range", NUMBER) => {

@@ -383,7 +383,8 @@ impl Session {
     pub(super) async fn commit(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         let mut cursors = std::mem::take(&mut self.open.cursors);
         cursors.retain(|_, cursor| cursor.options.is_holdable);
-        let committed = self.commit_open().await;
+        let span = if self.open.handle.is_some() { traces::span!("commit") } else { traces::Span::none() };
+        let committed = traces::Instrument::instrument(std::pin::pin!(self.commit_open()), span).await;
         self.audit.log_commit(committed.as_ref().err());
         let committed = committed?;
         super::tracking::transaction_ended(self, sql_stats::Counter::Commits);

@@ -15,6 +15,7 @@ use sql_execute::{RowStream, Running};
 use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
 use sql_stats::Counter;
 use sql_types::Datum;
+use traces::Instrument;
 
 use super::plan::{Plan, Planned};
 use super::row_limit::RowLimit;
@@ -262,19 +263,19 @@ impl Session {
             }
             // Only the first statement of a transaction stands for all of it.
             let first = self.open.statements == 0;
-            let result = self.once(prepared, &params, options, &mut deadline, mark.table_uses()).await;
+            let result = pin!(self.once(prepared, &params, options, &mut deadline, mark.table_uses()))
+                .instrument(traces::span!("execute", attempt = (attempt > 1).then_some(attempt)))
+                .await;
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
                     self.take_asked_settings()?;
                     self.open.statements += u64::from(!prepared.statement.is_about_session());
                     let report = self.report.take();
-                    let complete = !self.open.explicit && options.end_of_implicit && outcome.is_complete();
-                    if !complete {
+                    if self.open.explicit || !options.end_of_implicit || !outcome.is_complete() {
                         return Ok(outcome.until(deadline));
                     }
-                    let attempts = self.open.attempts;
-                    let report =
-                        report.map(|report| self.shared.database.now().map(|now| (report, now))).transpose()?;
+                    let (attempts, database) = (self.open.attempts, &self.shared.database);
+                    let report = report.map(|report| database.now().map(|now| (report, now))).transpose()?;
                     let fails_at_sync = options.precedes_sync && !self.deferred.is_empty();
                     match self.commit().await {
                         Ok(committed) => {
@@ -322,6 +323,7 @@ impl Session {
 
     /// Discards the transaction of a failed attempt, and pauses before the next.
     async fn restart_transaction(&mut self, error: &SqlError, attempt: u32) {
+        let _span = traces::span!("retry", error_code = error.code);
         let attempts = self.open.attempts + 1;
         let handle = self.open.handle.take();
         self.discard(handle).await;

@@ -77,6 +77,7 @@ impl Session {
 
     /// The same without looking for a newer catalog.
     pub(super) async fn plan_once(&mut self, request: &PlanRequest) -> Result<Arc<Planned>, SqlError> {
+        let _span = traces::span!("plan");
         let (catalog, view) = (self.catalog(), self.view());
         let settings_version = self.settings.version();
 

@@ -41,6 +41,7 @@ impl Session {
         if will_write && self.advisory_locks.is_empty() && Shortcut::ContentionQueue.is_taken() {
             let limit = self.settings.timeouts().lock.map_or(WAIT_MAX, |limit| limit.min(WAIT_MAX));
             let wait = async {
+                let _span = traces::span!("contention queue", table_id = *table);
                 ticket.wait(limit).await;
                 Ok(())
             };

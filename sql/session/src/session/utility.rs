@@ -13,6 +13,7 @@ mod rights;
 mod schedules;
 mod sessions;
 mod show;
+mod show_traces;
 mod unavailable;
 
 use std::sync::Arc;

@@ -54,6 +54,8 @@ pub(super) fn columns(statement: SessionsStatement) -> Option<Arc<[Column]>> {
         SessionsStatement::ShowLocks => LOCK_COLUMNS,
         SessionsStatement::ShowHotKeys => super::bottlenecks::HOT_KEY_COLUMNS,
         SessionsStatement::ShowConflicts => super::bottlenecks::CONFLICT_COLUMNS,
+        SessionsStatement::ShowTraces => super::show_traces::TRACE_COLUMNS,
+        SessionsStatement::ShowTrace(_) => super::show_traces::SPAN_COLUMNS,
         SessionsStatement::CancelQuery(_) | SessionsStatement::CancelSession(_) => return None,
     };
     Some(columns.iter().map(|(name, ty)| Column::computed(*name, *ty)).collect())
@@ -75,6 +77,8 @@ impl Session {
                 .collect(),
             SessionsStatement::ShowHotKeys => super::bottlenecks::hot_keys(self).await,
             SessionsStatement::ShowConflicts => super::bottlenecks::conflicts(self).await,
+            SessionsStatement::ShowTraces => super::show_traces::list(self).await,
+            SessionsStatement::ShowTrace(id) => super::show_traces::spans(self, id).await?,
             SessionsStatement::ShowTransactions => {
                 let open = peers.sessions(&self.activity).await.into_iter().filter(|session| session.is_in_transaction);
                 open.map(|session| self.transaction_row(session)).collect()
