@@ -1,6 +1,9 @@
 //! The keys that a transaction has assumed to be absent or present, and has yet to read.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use kv_types::api::{Request, RequestKind};
 
 /// Names one assumption of a transaction. Later ones are greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +53,31 @@ impl Assumptions {
     pub fn drop_above(&mut self, sequence: u32) {
         self.open.truncate(self.open.partition_point(|assumption| assumption.id.0 <= sequence));
         self.refuted.take_if(|refuted| refuted.id.0 > sequence);
+    }
+
+    /// Whether there are some, and they only need keys to be absent that conditional puts can check.
+    pub fn are_conditions(&self, is_checkable: impl Fn(&[u8]) -> bool) -> bool {
+        let is_condition = |assumption: &Assumption| {
+            !assumption.are_present
+                && assumption.rivals.is_empty()
+                && assumption.keys.iter().all(|key| is_checkable(key))
+        };
+        !self.open.is_empty() && self.refuted.is_none() && self.open.iter().all(is_condition)
+    }
+
+    /// Makes the puts of the assumed keys conditional. REQUIRES: there are no assumptions, or they
+    /// [are conditions](Assumptions::are_conditions).
+    pub fn mark(&self, requests: &mut [Request]) {
+        let mut unchecked = BTreeSet::from_iter(self.open.iter().flat_map(|assumption| &assumption.keys));
+        for request in requests {
+            if let Some(RequestKind::Put(put)) = &mut request.kind {
+                put.expects_absent |= unchecked.remove(&put.key);
+            }
+        }
+        assert!(
+            unchecked.is_empty() && (self.open.is_empty() || self.are_conditions(|_| true)),
+            "insert_finds_absent: a commit leaves the gateway with assumptions that it does not check"
+        );
     }
 
     pub fn assert_verified(&self) {

@@ -1,6 +1,7 @@
 //! The coordinator as a whole: golden scripts on serial ranges.
 
 mod concurrency;
+mod conditional_commit;
 mod script;
 
 /// Every script under `tests/scripts`, each on ranges of its own.

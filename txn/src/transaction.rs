@@ -114,6 +114,8 @@ pub struct Transaction {
     historical: bool,
     state: Mutex<State>,
     moving: tokio::sync::Mutex<()>,
+    /// See [`Transaction::stop_waiting`].
+    stopped_waiting: tokio::sync::Notify,
     bulk: Bulk,
     local: OnceLock<local::Local>,
     /// See [`Transaction::rounds`].
@@ -301,6 +303,7 @@ impl Transaction {
             historical,
             state: Mutex::new(state),
             moving: tokio::sync::Mutex::default(),
+            stopped_waiting: tokio::sync::Notify::new(),
             bulk: Bulk::default(),
             local: OnceLock::new(),
             rounds: AtomicU32::new(0),

@@ -15,6 +15,9 @@
 //! - A block with exception handlers [pauses](PostponedChecks::pause) the scope. No handler catches the error by which an
 //!   earlier check travels to the end of its scope.
 //! - Code that would have changed the error on its way out [amends](PostponedChecks::amend) it in advance.
+//!
+//! A transaction's only statement [postpones](PostponedChecks::open_until_commit) even its first uniqueness check. If the
+//! statement succeeds, its scope is dropped instead of closed, and the commit runs the checks.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -49,6 +52,8 @@ enum Mode {
     /// The next check is still immediate. Most scopes have only one, and postponing that would gain nothing.
     Opened,
     Postponing,
+    /// Only the checks that a commit can run are postponed.
+    UntilCommit,
 }
 
 struct Check {
@@ -58,6 +63,9 @@ struct Check {
     error: Box<dyn FnOnce(&Bytes) -> SqlError + Send>,
     amendments: Vec<Arc<dyn Fn(SqlError) -> SqlError + Send + Sync>>,
 }
+
+/// The checks that a commit runs.
+pub struct UnverifiedChecks(VecDeque<Check>);
 
 /// A position among a session's postponed checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +82,19 @@ pub struct CheckScope {
 impl PostponedChecks {
     /// Allows checks to be postponed until [`CheckScope::close`]. `None` if an enclosing scope already does.
     pub fn open(self: &Arc<Self>) -> Option<CheckScope> {
-        let is_immediate = self.state.lock().mode == Mode::Immediate;
-        is_immediate.then(|| self.switch_to(Mode::Opened))
+        let is_outermost = matches!(self.state.lock().mode, Mode::Immediate | Mode::UntilCommit);
+        is_outermost.then(|| self.switch_to(Mode::Opened))
+    }
+
+    /// Allows uniqueness checks to be postponed until the commit. The caller either closes the scope, or drops it and
+    /// explains the commit's error with [`PostponedChecks::take_for_commit`].
+    pub fn open_until_commit(self: &Arc<Self>) -> CheckScope {
+        self.switch_to(Mode::UntilCommit)
+    }
+
+    /// Takes the checks that are left to the commit.
+    pub fn take_for_commit(&self) -> UnverifiedChecks {
+        UnverifiedChecks(std::mem::take(&mut self.state.lock().checks))
     }
 
     /// Makes checks immediate, except in scopes that open meanwhile.
@@ -143,7 +162,13 @@ impl PostponedChecks {
     /// Whether the next check may be postponed.
     pub(crate) fn admits_next(&self) -> bool {
         let mode = &mut self.state.lock().mode;
-        *mode != Mode::Immediate && std::mem::replace(mode, Mode::Postponing) == Mode::Postponing
+        matches!(*mode, Mode::Opened | Mode::Postponing)
+            && std::mem::replace(mode, Mode::Postponing) == Mode::Postponing
+    }
+
+    /// Whether a check that a commit can run may be postponed until then.
+    pub fn lasts_until_commit(&self) -> bool {
+        self.state.lock().mode == Mode::UntilCommit
     }
 
     /// Records the error to raise if an assumption is false.
@@ -182,7 +207,26 @@ impl PostponedChecks {
             let at = checks.iter().rposition(|check| check.assumption == refuted.id && check.number >= since.0)?;
             checks.remove(at)?
         };
-        Some(check.amendments.iter().fold((check.error)(&refuted.key), |error, amend| amend(error)))
+        Some(check.into_error(&refuted.key))
+    }
+}
+
+impl Check {
+    fn into_error(self, key: &Bytes) -> SqlError {
+        self.amendments.iter().fold((self.error)(key), |error, amend| amend(error))
+    }
+}
+
+impl UnverifiedChecks {
+    /// The error for the client of a transaction whose commit has failed.
+    pub fn explain(self, transaction: &Transaction, error: txn::Error) -> SqlError {
+        if matches!(error, txn::Error::Refuted)
+            && let Some(refuted) = transaction.refuted()
+            && let Some(check) = self.0.into_iter().find(|check| check.assumption == refuted.id)
+        {
+            return check.into_error(&refuted.key);
+        }
+        error.into()
     }
 }
 

@@ -6,6 +6,7 @@ use sql::SqlError;
 use sql::types::Datum;
 
 mod access;
+mod conditional_commits;
 mod conflicts;
 mod gained_access;
 mod jobs;

@@ -44,6 +44,8 @@ shortcuts! {
     ResolvedRuns = "resolved-runs",
     /// The unique and foreign key checks of single rows are postponed, and share a request.
     Assumptions = "assumptions",
+    /// The unique checks of a transaction's only statement are conditions of its one-phase commit.
+    ConditionalCommit = "conditional-commit",
     /// A statement reuses the values that it has read or prefetched.
     ReadCache = "read-cache",
     /// A read of many keys returns them in pages.

@@ -5,8 +5,9 @@
 //!                                                                                                └─ the first is refuted
 //! ```
 //!
-//! No write leaves the gateway while an assumption is open (`insert_finds_absent`). So the ranges still hold what an
-//! immediate read would have found. A refuted assumption stays open until its statement is undone.
+//! No intent is written while an assumption is open (`insert_finds_absent`). So the ranges still hold what an immediate
+//! read would have found. A one-phase commit may check the open assumptions itself, with conditional puts. A refuted
+//! assumption stays open until its statement is undone.
 
 use bytes::Bytes;
 use clock::Timestamp;

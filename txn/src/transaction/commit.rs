@@ -12,6 +12,7 @@
 //! answered is slept.
 
 mod ambiguous_commit;
+mod conditional_commit;
 mod parallel_commit;
 mod prepare;
 
@@ -78,6 +79,15 @@ impl Committed {
             is_answered: false,
         }
     }
+}
+
+/// The outcome of trying to commit in one phase.
+enum OnePhase {
+    Committed(Committed),
+    /// The writes are in several ranges, or readers keep pushing the commit. Intents would make those wait.
+    Unsuitable,
+    /// This [conditional commit](conditional_commit) was refused.
+    ConditionFailed(Box<Sent>),
 }
 
 /// A request that may have committed, for sending it again.
@@ -150,21 +160,20 @@ impl Transaction {
 
     /// Completes postponed work. Returns whether there are writes, and whether some are intents already.
     async fn begin_commit(&self) -> Result<(bool, bool), Error> {
-        self.verify_assumptions().await?;
         self.finish_bulk().await?;
         self.seal_local().await?;
 
         let mut state = self.state.lock();
         state.check_active()?;
-        state.phase = Phase::Committing;
-        if !state.is_serializable() {
-            state.forget_reads();
-        }
+        state.enter_commit();
         let spilled = !state.intents.is_empty();
         Ok((spilled || !state.buffer.is_empty(), spilled))
     }
 
     async fn try_commit(&self) -> Result<CommitOutcome, Error> {
+        if !self.may_commit_conditionally() {
+            self.verify_assumptions().await?;
+        }
         let (wrote, spilled) = self.begin_commit().await?;
         if !wrote {
             self.deadline().await?;
@@ -176,16 +185,11 @@ impl Transaction {
 
     async fn commit_writes(&self, spilled: bool) -> Result<CommitOutcome, Error> {
         let loaded_by = self.state.lock().visible_at;
-        self.rise_above_closed();
-        self.aim_ahead(Duration::ZERO)?;
-        self.catch_up().await?;
-        let fits = !spilled && self.state.lock().buffer.fits_one_command();
-        let in_one = if fits && Shortcut::OnePhaseCommit.is_enabled() { self.one_phase().await? } else { None };
-        Shortcut::OnePhaseCommit.reached_if(in_one.is_some());
-        let committed = match in_one {
-            Some(committed) => committed,
-            None => Box::pin(self.two_phases()).await?,
+        let committed = match self.oldest_assumption() {
+            Some(_) => Box::pin(self.commit_conditionally()).await?,
+            None => self.send_commit(spilled).await?,
         };
+        Shortcut::OnePhaseCommit.reached_if(committed.one_phase);
         self.assert_fenced(committed.timestamp);
         let ranges = {
             let mut state = self.state.lock();
@@ -228,6 +232,25 @@ impl Transaction {
         })
     }
 
+    async fn choose_commit_timestamp(&self) -> Result<(), Error> {
+        self.rise_above_closed();
+        self.aim_ahead(Duration::ZERO)?;
+        self.catch_up().await
+    }
+
+    /// Commits by the fastest protocol that applies. REQUIRES: no assumption is open.
+    async fn send_commit(&self, spilled: bool) -> Result<Committed, Error> {
+        self.choose_commit_timestamp().await?;
+        let fits = !spilled && self.state.lock().buffer.fits_one_command();
+        if fits
+            && Shortcut::OnePhaseCommit.is_enabled()
+            && let OnePhase::Committed(committed) = self.one_phase().await?
+        {
+            return Ok(committed);
+        }
+        Box::pin(self.two_phases()).await
+    }
+
     fn count_commit(&self, committed: Committed) {
         let mut counts = self.gateway.counts.lock();
         match committed {
@@ -259,8 +282,9 @@ impl Transaction {
         outcome
     }
 
-    /// `None` when the writes are not all in one range, or readers push the commit again and again: they wait for writes that lie there.
-    async fn one_phase(&self) -> Result<Option<Committed>, Error> {
+    /// Tries to commit with one command, which also checks the open assumptions.
+    async fn one_phase(&self) -> Result<OnePhase, Error> {
+        let is_conditional = self.oldest_assumption().is_some();
         let mut attempts = Attempts::default();
         let mut late_by = Duration::ZERO;
         for attempt in 0..PUSHED_COMMITS_MAX {
@@ -271,12 +295,15 @@ impl Transaction {
                 if state.meta.held_since.is_none() {
                     state.hold_from(self.gateway.hlc.interval());
                 }
-                (self.header(&state), state.writes_and(end), state.moves)
+                (BatchHeader { no_wait: is_conditional, ..self.header(&state) }, state.writes_and(end), state.moves)
             };
             let mut sent = Sent::new(true, header, requests);
             sent.extend_time(self.gateway.settings.request_timeout * (self.buffered_bytes() / BYTES_A_TIMEOUT) as u32);
             match self.send(sent.header.clone(), sent.requests.clone()).await {
-                Err(KvError::NotOnePhase(_)) => return Ok(None),
+                Err(KvError::NotOnePhase(_)) => return Ok(OnePhase::Unsuitable),
+                Err(refused) if is_conditional && conditional_commit::is_failed_condition(&refused) => {
+                    return Ok(OnePhase::ConditionFailed(Box::new(sent)));
+                }
                 answer => {
                     if let Err(KvError::CommitPushed(pushed)) = &answer {
                         let late_ns = pushed.actual.wall_ns.saturating_sub(self.read_timestamp().wall_ns);
@@ -284,7 +311,7 @@ impl Transaction {
                         self.aim_ahead(late_by)?;
                     }
                     if let Some(committed) = self.after_commit_request(answer, sent, moves, &mut attempts).await? {
-                        return Ok(Some(committed));
+                        return Ok(OnePhase::Committed(committed));
                     }
                 }
             }
@@ -294,7 +321,7 @@ impl Transaction {
                 self.catch_up().await?;
             }
         }
-        Ok(None)
+        Ok(OnePhase::Unsuitable)
     }
 
     /// Shows what must hold at the snapshot for a commit there, beside the reads. Answers what every request to commit says.
@@ -481,14 +508,21 @@ impl super::State {
         observed.max(self.visible_at.filter(|_| must_be_visible).unwrap_or_default())
     }
 
+    fn enter_commit(&mut self) {
+        self.phase = Phase::Committing;
+        if !self.is_serializable() {
+            self.forget_reads();
+        }
+    }
+
     pub(super) fn has_read_nothing(&self) -> bool {
         self.reads.is_empty() && self.statement_reads.is_empty() && self.checks.is_empty()
     }
 
     /// The buffered writes, and the end behind them.
     fn writes_and(&self, end: EndTxn) -> Vec<Request> {
-        self.assumptions.assert_verified();
         let mut requests = self.buffer.to_requests();
+        self.assumptions.mark(&mut requests);
         self.granted.mark(&mut requests);
         requests.push(RequestKind::EndTxn(end).into());
         requests

@@ -30,7 +30,7 @@ enum Cost {
     Nothing,
     /// A round trip to the primary region.
     PrimaryRead,
-    /// Replication in the primary region, and round trips there to check the key and to commit.
+    /// Replication in the primary region, and a round trip there for the commit, which also checks the key.
     PrimaryWrite,
     /// Replication at home.
     HomeWrite,
@@ -125,7 +125,7 @@ impl Cost {
         match self {
             Cost::Nothing => Duration::ZERO,
             Cost::PrimaryRead => primary,
-            Cost::PrimaryWrite => write(2 * primary + replication(0)),
+            Cost::PrimaryWrite => write(primary + replication(0)),
             Cost::HomeWrite => write(replication(gateway)),
             Cost::UniqueWrite => write(farthest + replication(gateway)),
             Cost::Lead => {

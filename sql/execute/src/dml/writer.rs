@@ -249,7 +249,13 @@ impl<'a> Writer<'a> {
     /// entries of new rows.
     fn put_unchecked(&self, claims: &[Claim<'_>], dependents: &[(Bytes, Bytes)]) -> Result<bool, SqlError> {
         let Running { transaction, deferred, catalog, view, .. } = self.running;
-        if claims.is_empty() || !deferred.postponed.admits_next() || first_repeated(claims).is_some() {
+        // A commit cannot check the keys of other regions.
+        let is_for_commit =
+            || deferred.postponed.lasts_until_commit() && claims.iter().all(|claim| claim.rivals.is_empty());
+        if claims.is_empty()
+            || !(is_for_commit() || deferred.postponed.admits_next())
+            || first_repeated(claims).is_some()
+        {
             return Ok(false);
         }
         let rivals = claims.iter().flat_map(|claim| &claim.rivals).cloned().collect();

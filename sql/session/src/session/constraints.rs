@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use shortcuts::Shortcut;
 use sql_bind::name_parts;
-use sql_context::CancelToken;
 use sql_context::names::unaliased_schema;
+use sql_context::{CancelToken, Deadline};
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::Running;
 use sql_execute::dml::constraints::{check_deferred, fire_deferred};
 use sql_execute::dml::recheck::CommitChecks;
+use sql_execute::postponed::CheckScope;
+use sql_parser::{Execute, Statement, StatementKind};
 use sqlparser::ast::ObjectName;
 
 use super::conflict::of_whole_transaction;
+use super::plan::Planned;
 use super::undo::AttemptMark;
 use super::{Outcome, Session, done};
 use crate::shared::Shared;
@@ -40,6 +44,36 @@ impl Session {
             self.check_deferred(false).await?;
         }
         done("SET CONSTRAINTS")
+    }
+
+    /// Lets a transaction's only statement leave its uniqueness checks to the commit.
+    pub(super) fn postpone_checks(&self, planned: &Planned, statement: &Statement) -> Option<CheckScope> {
+        // These two decide when they know their plan, by `Session::check_at_once_unless_plain`.
+        let runs_another =
+            matches!(**statement.kind, StatementKind::Explain(_) | StatementKind::Execute(Execute { into: None, .. }));
+        let may_postpone = (planned.is_plain_write() || runs_another) && Shortcut::ConditionalCommit.is_enabled();
+        may_postpone.then(|| self.deferred.postponed.open_until_commit())
+    }
+
+    /// Suspends [`Session::postpone_checks`] while EXPLAIN or EXECUTE runs a plan that it does not apply to.
+    pub(super) fn check_at_once_unless_plain(&self, planned: &Planned) -> Option<CheckScope> {
+        let postponed = &self.deferred.postponed;
+        (postponed.lasts_until_commit() && !planned.is_plain_write()).then(|| postponed.pause())
+    }
+
+    /// Runs the postponed checks of a statement, unless its commit follows directly.
+    pub(super) async fn settle_checks(
+        &mut self,
+        checks: CheckScope,
+        result: Result<Outcome, SqlError>,
+        cancel: &CancelToken,
+        deadline: &mut Deadline,
+    ) -> Result<Outcome, SqlError> {
+        let has_checks = self.open.handle.as_ref().is_some_and(|own| own.transaction.oldest_assumption().is_some());
+        if !has_checks || (result.as_ref().is_ok_and(Outcome::is_complete) && self.commits_directly()) {
+            return result;
+        }
+        deadline.hold(cancel, Box::pin(checks.close(result))).await
     }
 
     /// Deferred checks use the last statement's catalog, which may have newer indexes than their own statements had.

@@ -373,12 +373,12 @@ impl Session {
             && !planned.calls_routines;
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
-        transaction
-            .set_single_statement(is_alone && matches!(planned.plan, Plan::Modify(_)) && !planned.calls_routines);
+        transaction.set_single_statement(is_alone && planned.is_plain_write());
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
         let mark = transaction.statement();
         let limit = RowLimit::of_portal(options, self.open.explicit);
+        let checks = if is_alone { self.postpone_checks(&planned, &prepared.statement) } else { None };
         let mut result = if procedure::may_commit(self, prepared, is_alone) {
             Box::pin(procedure::run(self, &planned, &prepared.statement, params, options, deadline)).await
         } else {
@@ -396,6 +396,9 @@ impl Session {
             && let Err(error) = deadline.hold(&options.cancel, Box::pin(self.after_advisory_locks(advisory_mark))).await
         {
             result = Err(error);
+        }
+        if let Some(checks) = checks {
+            result = Box::pin(self.settle_checks(checks, result, &options.cancel, deadline)).await;
         }
         match result.map_err(|error| schema_jobs::retry_statement_after_job(self, error, table_uses)) {
             Err(error) if error.retry == RetryScope::Statement => {

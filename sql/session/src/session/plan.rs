@@ -140,6 +140,11 @@ impl std::fmt::Debug for Planned {
 }
 
 impl Planned {
+    /// Whether it is INSERT, UPDATE, DELETE or MERGE, and runs no routine or trigger.
+    pub fn is_plain_write(&self) -> bool {
+        matches!(self.plan, Plan::Modify(_)) && !self.calls_routines
+    }
+
     /// Binds and plans a statement.
     pub fn new(
         request: &PlanRequest,

@@ -1,7 +1,6 @@
 //! Lets a client stop a commit that waits for a lock. A prepared transaction can hold one indefinitely.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use sql_context::Deadline;
 use sql_error::{SqlError, code};
@@ -33,6 +32,6 @@ pub(super) async fn commit<T, E: Into<SqlError>>(
         reason = stopped => reason,
     };
 
-    transaction.set_lock_timeout(Some(Duration::ZERO));
+    transaction.stop_waiting();
     commit.await.map_err(explain).map_err(|error| if error.code == code::LOCK_NOT_AVAILABLE { reason } else { error })
 }

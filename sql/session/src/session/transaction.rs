@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt;
 use sql_catalog::{Catalog, LockMode, Pin, TableLocks};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
@@ -231,10 +232,7 @@ impl Session {
     /// was committed that did not change the catalog.
     pub(super) async fn commit_open(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         if self.open.handle.is_some()
-            && (self.temporary.is_some()
-                || !self.deferred.is_empty()
-                || !self.advisory_locks.is_empty()
-                || self.may_have_lost_table_locks())
+            && self.has_work_before_commit()
             && let Err(error) = self
                 .untimed()
                 .within_share(&self.share, None)
@@ -250,6 +248,20 @@ impl Session {
         self.commit_checked().await
     }
 
+    fn has_work_before_commit(&self) -> bool {
+        self.temporary.is_some()
+            || !self.deferred.is_empty()
+            || !self.advisory_locks.is_empty()
+            || self.may_have_lost_table_locks()
+    }
+
+    /// Whether a commit would neither read nor write anything more.
+    pub(super) fn commits_directly(&self) -> bool {
+        !self.has_work_before_commit()
+            && self.open.locked.is_empty()
+            && self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_none() && handle.outbox.count() == 0)
+    }
+
     /// Whether the open transaction has locked tables under a catalog lease that has run out.
     pub(super) fn may_have_lost_table_locks(&self) -> bool {
         let is_expired = |handle: &Handle| !self.shared.database.now().is_ok_and(|now| handle.pin.covers(now));
@@ -259,6 +271,7 @@ impl Session {
     /// The rest of [`Session::commit_open`], once all that was put off until then is done.
     pub(super) async fn commit_checked(&mut self) -> Result<Option<CommitOutcome>, SqlError> {
         let checks = super::constraints::commit_checks(self);
+        let unverified = self.deferred.postponed.take_for_commit();
         let Open { handle: Some(handle), locked, abandoned, .. } = self.end_open() else { return Ok(None) };
         handle.transaction.rely_on(handle.leased_reads(&locked));
         self.advisory_locks.fence(&handle.transaction);
@@ -268,7 +281,8 @@ impl Session {
             return Ok(None);
         }
         let result = {
-            let commit = pin!(handle.transaction.commit());
+            let transaction = &handle.transaction;
+            let commit = pin!(transaction.commit().map_err(|error| unverified.explain(transaction, error)));
             contained_commit(pin!(super::stoppable::commit(self, &handle.transaction, checks, commit))).await
         };
         super::tracking::attempt_ended(self, &handle.transaction);

@@ -332,6 +332,7 @@ impl Session {
         // The rows may stream from a portal while later statements run.
         let may_stream = self.open.explicit && !self.calls.is_within() && planned.only_reads();
         let limit = if may_stream { RowLimit::Resumable(usize::MAX) } else { RowLimit::None };
+        let _immediate_checks = self.check_at_once_unless_plain(&planned);
         self.run_limited(&planned, &prepared.statement, &params.into(), limit).await
     }
 }

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use kv_types::api::{BatchHeader, EndTxn, KvError, Request, RequestKind};
 
+use super::conditional_commit::is_failed_condition;
 use super::{Committed, Sent, Transaction};
 use crate::{Conflict, Error};
 
@@ -47,6 +48,9 @@ impl Transaction {
         let mut pause = FIRST_PAUSE;
         // A range interrupts the lock waits of a commit about once a second.
         let mut lock_waits = 0..self.gateway.settings.request_timeout.as_secs() / 2;
+        // Only a conditional commit does not wait. The next attempt of the transaction finds what is in its way.
+        let is_conditional = header.no_wait;
+        let may_wait = !is_conditional && header.lock_timeout_ms == 0;
         loop {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -56,12 +60,15 @@ impl Transaction {
                     return Ok(Committed::already(detail.actual, one_phase));
                 }
                 Err(error) if proves_nothing(&error) => {}
-                Err(KvError::LockUnavailable(_)) if header.lock_timeout_ms == 0 && lock_waits.next().is_some() => {}
+                Err(KvError::LockUnavailable(_)) if may_wait && lock_waits.next().is_some() => {}
                 Err(refused) => {
                     return match self.roll_back(one_phase, &header).await {
                         Proof::Committed(committed) => Ok(committed),
                         Proof::RolledBack => Err(match refused {
                             KvError::NotOnePhase(_) => Error::Retry(Box::new(Conflict::unclear(&refused))),
+                            _ if is_conditional && is_failed_condition(&refused) => {
+                                Error::Retry(Box::new(Conflict::unclear(&refused)))
+                            }
                             other => Error::from(other).in_the_present(),
                         }),
                         Proof::Forgotten(why) => Err(Error::Ambiguous(why)),

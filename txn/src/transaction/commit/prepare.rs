@@ -62,6 +62,7 @@ impl Transaction {
     }
 
     async fn try_prepare(&self) -> Result<(), Error> {
+        self.verify_assumptions().await?;
         let (wrote, _) = self.begin_commit().await?;
         if wrote {
             self.aim_ahead(Duration::ZERO)?;

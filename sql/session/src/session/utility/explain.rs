@@ -111,6 +111,7 @@ impl Session {
         let summary = vec![("Planning Time", Property::Time(self.since(begun)))];
         let mut report = Report { options, nodes: Vec::new(), settings, summary };
         self.use_planned(&planned).await?;
+        let _immediate_checks = self.check_at_once_unless_plain(&planned);
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
         let (rounds_before, cost_before) = (running.transaction.rounds(), running.transaction.cost());
         if options.analyze {
