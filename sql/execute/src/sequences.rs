@@ -13,6 +13,8 @@ pub use temporary::TemporaryCounters;
 
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::{Either, select};
 use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_catalog::sequence_cache::{Block, BlockLease};
@@ -66,15 +68,40 @@ impl NodeSequences {
         loop {
             let (sequence, _) = self.manager.lease_sequence(catalog, pinned).await?;
             self.finish_prefetch(catalog, &sequence).await;
-            let record = match CounterRecord::read(&self.database, sequence.counter().id).await {
-                Err(error) if error.retry != RetryScope::None => self.swap_record(&sequence, None).await?,
-                read => read?,
-            };
-            match record {
-                Some(record) => return Ok(self.state_of(&sequence, record, false).await),
+            match self.read_state(&sequence).await? {
+                Some(state) => return Ok(state),
                 None => self.find_successor(catalog, pinned, &sequence).await?,
             }
         }
+    }
+
+    /// Reads a counter, and meanwhile asks the other nodes for their unused values; `None` if it is retired.
+    ///
+    /// A block that is reserved after its node has answered counts as used up, so the result is never too low.
+    async fn read_state(&self, sequence: &SequenceDescriptor) -> Result<Option<SequenceState>, SqlError> {
+        let counter = sequence.counter().id;
+        let read = async {
+            match CounterRecord::read(&self.database, counter).await {
+                Err(error) if error.retry != RetryScope::None => self.swap_record(sequence, None).await,
+                read => read,
+            }
+        };
+        // Values cached under a CACHE clause count as used, as in PostgreSQL.
+        if sequence.cache != 0 {
+            return Ok(read.await?.map(|record| record.state(sequence)));
+        }
+
+        let blocks = self.peers.unused_blocks(counter, false).boxed().shared();
+        let record = match select(read.boxed(), blocks.clone()).await {
+            Either::Left((record, _)) => record?,
+            Either::Right((_, read)) => read.await?,
+        };
+        let Some(mut record) = record else { return Ok(None) };
+
+        if record.has_moved() {
+            record.end = self.peers.first_unused_among(counter, record.end, false, blocks).await;
+        }
+        Ok(Some(record.state(sequence)))
     }
 
     /// `setval`, for all nodes.
@@ -238,10 +265,10 @@ impl NodeSequences {
         .await
     }
 
-    /// Values cached under a CACHE clause count as used, as in PostgreSQL. Those cached by default do not.
-    async fn state_of(&self, sequence: &SequenceDescriptor, mut record: CounterRecord, revoke: bool) -> SequenceState {
+    /// Revokes the last block, if it was cached by default, and returns the state without its unused values.
+    async fn revoke_last_block(&self, sequence: &SequenceDescriptor, mut record: CounterRecord) -> SequenceState {
         if sequence.cache == 0 && record.has_moved() {
-            record.end = self.peers.first_unused_position(sequence.counter().id, record.end, revoke).await;
+            record.end = self.peers.first_unused_position(sequence.counter().id, record.end, true).await;
         }
         record.state(sequence)
     }

@@ -29,18 +29,33 @@ impl Peers {
 
     /// The first unused position of the block that ends at `end`. If its node does not answer, it counts as used up.
     pub async fn first_unused_position(&self, counter: u32, end: i64, revoke: bool) -> i64 {
-        let start_of = |block: Option<(i64, i64)>| block.filter(|block| block.1 == end).map(|block| block.0);
-        if let Some(start) = start_of(self.manager.sequence_cache.unused(counter, revoke)) {
-            return start;
-        }
+        self.first_unused_among(counter, end, revoke, self.unused_blocks(counter, revoke)).await
+    }
 
+    /// The same, given the [blocks of other nodes](Peers::unused_blocks). Waits for those only if this node lacks the block.
+    pub(crate) async fn first_unused_among(
+        &self,
+        counter: u32,
+        end: i64,
+        revoke: bool,
+        others: impl Future<Output = Vec<(i64, i64)>>,
+    ) -> i64 {
+        let start_of = |block: (i64, i64)| (block.1 == end).then_some(block.0);
+        match self.manager.sequence_cache.unused(counter, revoke).and_then(start_of) {
+            Some(start) => start,
+            None => others.await.into_iter().filter_map(start_of).max().unwrap_or(end),
+        }
+    }
+
+    /// The first unused position and the end of each other node's last block.
+    pub(crate) async fn unused_blocks(&self, counter: u32, revoke: bool) -> Vec<(i64, i64)> {
         let question = Question::SequenceBlock { counter, revoke };
         let live = self.others().filter(|peer| peer.is_live);
         let answers = join_all(live.map(|peer| self.ask_within(peer.node_id, &question, BLOCK_TIMEOUT))).await;
-        let starts = answers.into_iter().filter_map(|answer| match answer {
-            Ok(Answer::SequenceBlock(block)) => start_of(block),
+        let blocks = answers.into_iter().filter_map(|answer| match answer {
+            Ok(Answer::SequenceBlock(block)) => block,
             _ => None,
         });
-        starts.max().unwrap_or(end)
+        blocks.collect()
     }
 }

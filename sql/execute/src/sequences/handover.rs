@@ -51,7 +51,7 @@ impl CounterHandover {
         let [old, new] = [&self.old, &self.new].map(|sequence| sequence.counter().id);
         let record = CounterRecord::lock(transaction, old).await?.ok_or_else(|| self.conflict())?;
 
-        let state = node.state_of(&self.old, record, true).await;
+        let state = node.revoke_last_block(&self.old, record).await;
         if state != self.copied {
             if CounterRecord::lock(transaction, new).await? != Some(CounterRecord::at(&self.new, self.copied)?) {
                 return Err(self.conflict());

@@ -123,3 +123,20 @@ fn rows_draw_their_values_together() {
         assert_eq!(nextval(&mut client, "s").await, 106);
     });
 }
+
+#[test]
+fn the_state_of_a_sequence_that_another_node_caches_takes_one_trip() {
+    in_runtime(async {
+        let [near, far] = near_and_far().await;
+        let (mut writer, mut client) = (session(&near).await, session(&far).await);
+        run(&mut writer, "CREATE TABLE t (id serial)").await.expect("created");
+        run(&mut client, "SELECT last_value FROM t_id_seq").await.expect("read");
+
+        for _ in 0..3 {
+            let drawn = nextval(&mut writer, "t_id_seq").await;
+            // What pg_dump asks for each serial column.
+            let (rows, trips) = counting_trips(run(&mut client, "SELECT last_value, is_called FROM t_id_seq")).await;
+            assert_eq!((rows.expect("read")[0][0].as_i64(), trips), (Some(drawn), 1));
+        }
+    });
+}
