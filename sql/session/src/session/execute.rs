@@ -373,7 +373,8 @@ impl Session {
             && !planned.calls_routines;
         let handle = self.handle().await?;
         let transaction = handle.transaction.clone();
-        transaction.set_single_statement(is_alone && planned.is_plain_write());
+        transaction
+            .set_single_statement(is_alone && matches!(planned.plan, Plan::Modify(_)) && !planned.calls_routines);
         transaction.set_lock_timeout(lock_timeout);
         transaction.set_non_blocking(may_push && is_query);
         let mark = transaction.statement();

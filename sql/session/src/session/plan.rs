@@ -140,9 +140,9 @@ impl std::fmt::Debug for Planned {
 }
 
 impl Planned {
-    /// Whether it is INSERT, UPDATE, DELETE or MERGE, and runs no routine or trigger.
+    /// Whether it is INSERT, UPDATE, DELETE or MERGE, and runs no routine, trigger or `set_config`.
     pub fn is_plain_write(&self) -> bool {
-        matches!(self.plan, Plan::Modify(_)) && !self.calls_routines
+        matches!(self.plan, Plan::Modify(_)) && !self.calls_session
     }
 
     /// Binds and plans a statement.

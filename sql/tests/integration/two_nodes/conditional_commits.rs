@@ -75,8 +75,11 @@ fn a_duplicate_has_the_same_error_as_in_a_block() {
             ok(client, "ROLLBACK").await;
 
             assert_eq!(alone.code, "23505", "{text}");
-            assert_eq!(format!("{alone:?}"), format!("{in_block:?}"), "{text}");
+            assert_eq!(alone, in_block, "{text}");
         }
+
+        error_of(client, "INSERT INTO t VALUES (1, set_config('my.code', '10', false)::int, 1)").await;
+        assert!(run(client, "SELECT WHERE current_setting('my.code', true) = '10'").await.expect("read").is_empty());
         assert_eq!(run(client, "TABLE t").await.expect("read").len(), 3);
     });
 }
