@@ -188,12 +188,12 @@ impl Job {
 
     /// Writes the record even if it is unchanged: unlike a read, a write fences at every isolation level.
     async fn update(&self, transaction: &Transaction, change: impl FnOnce(&mut JobRecord)) -> Result<(), SqlError> {
-        let mut record = store::read(transaction, self.id(), LockStrength::Exclusive).await?;
+        let (mut record, read_at) = store::lock_for_replace(transaction, self.id()).await?;
         self.check_claim(&record)?;
 
         change(&mut record);
         self.renew_protection(transaction, &mut record).await?;
-        store::write(transaction, &mut record).await
+        store::replace(transaction, &mut record, read_at).await
     }
 
     async fn renew_protection(&self, transaction: &Transaction, record: &mut JobRecord) -> Result<(), SqlError> {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sql_error::{RetryScope, SqlError, code};
-use txn::{Database, LockStrength, ScanRequest, Timestamp, Transaction, TxnOptions};
+use txn::{Database, GetOptions, LockStrength, ReadKind, ScanRequest, Timestamp, Transaction, TxnOptions};
 
 use crate::record::{JobId, JobRecord};
 
@@ -160,7 +160,33 @@ pub(crate) async fn update_in(
 }
 
 pub(crate) async fn read(transaction: &Transaction, id: JobId, lock: LockStrength) -> Result<JobRecord, SqlError> {
-    let values = transaction.get_many(vec![key(ACTIVE, id), key(FINISHED, id)], lock).await?;
+    read_with(transaction, id, GetOptions { lock, ..GetOptions::default() }).await
+}
+
+/// Locks and reads a record, and returns the timestamp of the read. The commit verifies it only if [`replace`] follows.
+pub(crate) async fn lock_for_replace(transaction: &Transaction, id: JobId) -> Result<(JobRecord, Timestamp), SqlError> {
+    let options = GetOptions { lock: LockStrength::Exclusive, kind: ReadKind::Unverified, ..GetOptions::default() };
+    let record = read_with(transaction, id, options).await?;
+    Ok((record, transaction.read_timestamp()))
+}
+
+/// Writes the record of an unfinished job, on condition that it is unchanged since `read_at`.
+///
+/// Every node polls the job records and the catalog version. A distant gateway that had to refresh its read of the record
+/// would be pushed by the next poll each time. With a condition instead, the range moves the commit above the polls.
+pub(crate) async fn replace(
+    transaction: &Transaction,
+    record: &mut JobRecord,
+    read_at: Timestamp,
+) -> Result<(), SqlError> {
+    assert!(!record.status.is_finished(), "claim_fences: job {} changes after it has finished", record.id);
+    record.modified_ns = record.modified_ns.max(transaction.read_timestamp().wall_ns);
+    Ok(transaction.replace(key(ACTIVE, record.id), encode(record)?, read_at).await?)
+}
+
+async fn read_with(transaction: &Transaction, id: JobId, options: GetOptions) -> Result<JobRecord, SqlError> {
+    let keys = [key(ACTIVE, id), key(FINISHED, id)];
+    let values = transaction.get_within(&keys, options, usize::MAX).await?;
     match values.into_iter().flatten().next() {
         Some(value) => decode(&value),
         None => {

@@ -99,6 +99,23 @@ async fn pause_and_cancel_fence_the_worker_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_checkpoint_commits_above_polls_in_one_round_trip() {
+    let mut test = Test::new();
+    let (id, step) = test.start().await;
+    let checkpoint = test.begin();
+    step.job.checkpoint_in(&checkpoint, |progress| progress.done = 1).await.unwrap();
+    let rounds = checkpoint.rounds();
+
+    let before_poll = test.begin().read_timestamp();
+    assert_eq!(test.nodes[1].get(id).await.unwrap().progress.done, 0);
+
+    let outcome = checkpoint.commit().await.unwrap();
+    assert!(outcome.commit_timestamp > before_poll);
+    assert_eq!(outcome.rounds, rounds + 1);
+    assert_eq!(step.job.progress().await.unwrap().done, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_published_job_never_reverts() {
     let mut test = Test::new();
     let (id, step) = test.start().await;
