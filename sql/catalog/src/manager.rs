@@ -5,6 +5,7 @@ mod last_owner;
 mod lock_list;
 mod lock_reports;
 mod pins;
+mod poll;
 mod publish;
 mod sequences;
 mod statistics;
@@ -40,7 +41,7 @@ const SPARE_IDS: u32 = 64;
 pub struct CatalogSettings {
     /// How long a node's lease on the catalog lasts.
     pub catalog_lease_ms: u64,
-    /// How often a node looks for a newer catalog.
+    /// How often a node of a small cluster looks for a newer catalog.
     pub catalog_poll_ms: u64,
     /// How long a statement waits for the range that holds the catalog.
     pub ddl_wait_ms: u64,
@@ -117,7 +118,7 @@ impl CatalogManager {
         manager.bootstrap().await?;
         manager.look(false).await?;
         let (weak, wake) = (Arc::downgrade(&manager), manager.wake.clone());
-        let pause = Duration::from_millis(manager.settings.catalog_poll_ms);
+        let mut pause = manager.poll_interval();
         tasks.spawn("catalog lease", async move {
             loop {
                 let is_due = tokio::time::timeout(pause, wake.notified()).await.is_err();
@@ -127,6 +128,7 @@ impl CatalogManager {
                 if let Err(error) = manager.look(is_awaited).await {
                     tracing::debug!(%error, "the catalog could not be refreshed");
                 }
+                pause = manager.poll_interval();
             }
         });
         Ok(manager)
@@ -280,7 +282,7 @@ impl CatalogManager {
             older
         };
         let wanted = Lease { incarnation: self.incarnation, version, expiration_ns: now.wall_ns + lease_ns, pins };
-        let fresh = written.expiration_ns > now.wall_ns + lease_ns / 2;
+        let fresh = written.expiration_ns > now.plus(self.poll_delay()).wall_ns + lease_ns / 2;
         // A lease that lags only makes others wait, as one does that tells of a use which has ended.
         let may_lag = !is_awaited && written.pins.iter().all(|pin| wanted.pins.contains(pin));
         if fresh && (may_lag || (written.version == wanted.version && written.pins == wanted.pins)) {

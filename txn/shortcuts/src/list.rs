@@ -80,6 +80,8 @@ shortcuts! {
     LivenessSummaries = "liveness-summaries",
     /// A long list of closed timestamps is sent as its difference from the last one.
     ClosedDeltas = "closed-deltas",
+    /// The nodes of a large cluster poll the catalog version less often.
+    SlowerCatalogPolls = "slower-catalog-polls",
 
     // The catalog cache
     /// A node reads only the objects that have changed since its version.
