@@ -221,6 +221,11 @@ pub fn changed_rows_key(table_id: u32) -> Bytes {
     key(b'}', &[&table_id.to_be_bytes()[..], b"c"].concat())
 }
 
+/// When a node last took on the automatic analysis of a table: big-endian nanoseconds. Since cluster version 6.
+pub fn analysis_claim_key(table_id: u32) -> Bytes {
+    key(b'}', &[&table_id.to_be_bytes()[..], b"a"].concat())
+}
+
 /// Changes whenever statistics are published: the table's ID and its [`analyzed_key`] value. Since cluster version 6.
 pub fn last_analysis_key() -> Bytes {
     key(b'}', &[])

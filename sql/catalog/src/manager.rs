@@ -32,6 +32,7 @@ pub use pins::PinId;
 use pins::Pins;
 pub(crate) use pins::{ALWAYS_OLDER, PinRecord, Place};
 pub use publish::CatalogPeers;
+pub use statistics::AnalysisTurn;
 
 /// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
 const SPARE_IDS: u32 = 64;

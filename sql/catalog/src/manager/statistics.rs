@@ -1,6 +1,8 @@
 //! Statistics in the keyspace. Beside those of each table lies a small key that says when they were taken: nodes scan only these,
 //! and only after the catalog or the key of the last analysis has changed.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use sql_error::SqlError;
 use txn::{LockStrength, TxnOptions};
@@ -12,6 +14,20 @@ use crate::{TableStatistics, keys, store};
 /// The most polls between two scans. A node that has yet to learn of cluster version 6 publishes statistics without changing
 /// [`keys::last_analysis_key`], and only a scan finds those.
 const POLLS_PER_SCAN: u32 = 60;
+
+/// How long a claim keeps other nodes from analyzing a table, if no statistics come of it.
+const CLAIM_DURATION: Duration = Duration::from_secs(60);
+
+/// The result of [`CatalogManager::report_changes`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnalysisTurn {
+    /// Too few rows have changed.
+    NotDue,
+    /// The caller is to analyze the table.
+    Claimed,
+    /// Another node is analyzing it, and may miss these changes. The caller is to report again later, even without new ones.
+    Deferred,
+}
 
 /// The state that the last complete scan has seen.
 #[derive(Debug, Default)]
@@ -60,23 +76,38 @@ impl CatalogManager {
             .map_or(1, |peers| peers.live_nodes().len() as u64 + 1)
     }
 
-    /// Adds this node's changed rows to those that all nodes have reported. Once they reach `due_at`, it starts the count anew
-    /// and returns `true`: the caller is to analyze the table.
+    /// Adds this node's changed rows to those that all nodes have reported. Once they reach `due_at`, the caller claims the
+    /// table's analysis and the count starts anew, unless another node has claimed it and may still be at work.
     ///
     /// # Errors
     /// As any write.
-    pub async fn report_changes(&self, table: u32, rows: u64, due_at: u64) -> Result<bool, SqlError> {
+    pub async fn report_changes(&self, table: u32, rows: u64, due_at: u64) -> Result<AnalysisTurn, SqlError> {
+        // A claim is over once this node has the statistics that came of it.
+        let now = self.database.now()?;
+        let over_until_ns = self.current().statistics.taken_ns(table).max(now.minus(CLAIM_DURATION).wall_ns);
+
         let reported = self.retrying(|transaction| async move {
-            let key = keys::changed_rows_key(table);
+            let (key, claim_key) = (keys::changed_rows_key(table), keys::analysis_claim_key(table));
             let before = store::read_counter(&transaction, key.clone(), LockStrength::Exclusive).await?;
             let total = before.unwrap_or(0).saturating_add(rows);
-            store::write_counter(&transaction, key, if total < due_at { total } else { 0 }).await?;
+
+            let turn = if total < due_at {
+                AnalysisTurn::NotDue
+            } else if store::read_counter(&transaction, claim_key.clone(), LockStrength::None).await?
+                > Some(over_until_ns)
+            {
+                AnalysisTurn::Deferred
+            } else {
+                store::write_counter(&transaction, claim_key, now.wall_ns).await?;
+                AnalysisTurn::Claimed
+            };
+            store::write_counter(&transaction, key, if turn == AnalysisTurn::Claimed { 0 } else { total }).await?;
 
             // The keys of a dropped table are found by this one.
             if before.is_none() && transaction.get(keys::analyzed_key(table), LockStrength::None).await?.is_none() {
                 store::write_counter(&transaction, keys::analyzed_key(table), 0).await?;
             }
-            Ok(total >= due_at)
+            Ok(turn)
         });
         reported.await
     }
@@ -122,6 +153,7 @@ impl CatalogManager {
         let removed = self.retrying(|transaction| async move {
             transaction.delete(keys::statistics_key(table)).await?;
             transaction.delete(keys::changed_rows_key(table)).await?;
+            transaction.delete(keys::analysis_claim_key(table)).await?;
             Ok(transaction.delete(keys::analyzed_key(table)).await?)
         });
         removed.await

@@ -30,6 +30,7 @@ fn catalog_keys() {
     golden.bytes("time of ANALYZE", keys::analyzed_key(ID));
     golden.bytes("statistics", keys::statistics_key(ID));
     golden.bytes("changed rows", keys::changed_rows_key(ID));
+    golden.bytes("analysis claim", keys::analysis_claim_key(ID));
     golden.bytes("last analysis", keys::last_analysis_key());
 
     for (label, part) in golden::variants!(CatalogPart: Databases, Database(ID)) {

@@ -5,16 +5,17 @@
 //! ```
 //!
 //! A node reports its changes to the cluster whenever they reach half its share of that tenth. So less than another twentieth goes
-//! unreported, and the reports for one analysis grow with the number of nodes, not with time.
+//! unreported, and the reports for one analysis grow with the number of nodes, not with time. The report that makes a table
+//! due also claims its analysis, so that only one node reads it.
 
 mod reading;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use kv_types::version::Feature;
-use sql_catalog::{Table, TableStatistics};
+use sql_catalog::{AnalysisTurn, Table, TableStatistics};
 use sql_context::apart::Apart;
 use sql_error::SqlError;
 use sql_execute::large_values::ValueLoader;
@@ -38,10 +39,10 @@ const TERM_STATISTICS: Feature = Feature::v6("statistics of an inverted index");
 pub(super) fn start(shared: &Arc<Shared>) {
     let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
     shared.tasks.spawn("statistics", async move {
-        let (mut due_since, mut failed_at) = (BTreeMap::new(), BTreeMap::new());
+        let (mut due_since, mut failed_at, mut deferred) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         while let Some(shared) = node.upgrade() {
             shared.prune_counters();
-            if let Err(error) = shared.refresh_statistics(&mut due_since, &mut failed_at).await {
+            if let Err(error) = shared.refresh_statistics(&mut due_since, &mut failed_at, &mut deferred).await {
                 tracing::debug!(%error, "the statistics were not refreshed");
             }
             drop(shared);
@@ -67,6 +68,7 @@ impl Shared {
         &self,
         due_since: &mut BTreeMap<u32, Timestamp>,
         failed_at: &mut BTreeMap<u32, Timestamp>,
+        deferred: &mut BTreeSet<u32>,
     ) -> Result<(), SqlError> {
         self.manager.poll_statistics().await?;
         let (now, oldest, catalog) = (self.database.now()?, self.manager.oldest_snapshot(), self.manager.current());
@@ -79,7 +81,8 @@ impl Shared {
             let (rows, taken_ns) = known.map_or((0, 0), |known| (known.rows, known.taken_ns));
             let due_at = table.map_or(0, |table| changes_until_due(table, rows));
             let report_at = if nodes > 1 { due_at.div_ceil(2 * nodes) } else { due_at };
-            if modified < report_at || now.minus(PAUSE).wall_ns < taken_ns || failed_at.contains_key(&id) {
+            let has_news = modified >= report_at || deferred.contains(&id);
+            if !has_news || now.minus(PAUSE).wall_ns < taken_ns || failed_at.contains_key(&id) {
                 continue;
             }
 
@@ -89,22 +92,39 @@ impl Shared {
                 continue;
             }
             let modified = catalog.statistics.take_modified(id);
+            deferred.remove(&id);
             let Some(table) = table.filter(|table| is_automatic(table)) else { continue };
-            if modified >= due_at {
+            if nodes == 1 {
                 due.push(table);
                 continue;
             }
             match self.manager.report_changes(id, modified, due_at).await {
-                Ok(is_due) => due.extend(is_due.then_some(table)),
+                Ok(AnalysisTurn::NotDue) => {}
+                Ok(AnalysisTurn::Claimed) => due.push(table),
+                Ok(AnalysisTurn::Deferred) => {
+                    deferred.insert(id);
+                    catalog.statistics.count_modified(id, 0);
+                }
                 Err(error) => {
                     tracing::debug!(%error, table = table.name, "changed rows were not reported");
+                    deferred.insert(id);
                     catalog.statistics.count_modified(id, usize::try_from(modified).unwrap_or(usize::MAX));
                 }
             }
         }
+        self.analyze_due(due, failed_at).await
+    }
+
+    async fn analyze_due(
+        &self,
+        due: Vec<&Arc<Table>>,
+        failed_at: &mut BTreeMap<u32, Timestamp>,
+    ) -> Result<(), SqlError> {
         if !due.is_empty() {
             tokio::time::sleep(LAG).await;
         }
+
+        let catalog = self.manager.current();
         for table in due {
             if let Err(error) =
                 self.analyze(&self.resources.apart, table.clone(), self.database.now()?.minus(LAG), None).await
