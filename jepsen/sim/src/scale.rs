@@ -9,6 +9,7 @@
 //! splits is lowered in proportion. Placement is otherwise automatic, but at such a load it balances leases mostly
 //! by their number.
 
+mod breakdown;
 mod chart;
 mod load;
 mod processes;
@@ -41,12 +42,15 @@ pub struct ScaleArguments {
     /// How long the load runs before it is measured. Request counts are moving averages, and need two minutes.
     #[arg(long, default_value = "4m", value_parser = parse_duration)]
     warmup: Duration,
-    /// How long it is measured.
-    #[arg(long, default_value = "30s", value_parser = parse_duration)]
+    /// How long it is measured. Tables are analyzed once a minute, so a shorter time counts that by chance.
+    #[arg(long, default_value = "1m", value_parser = parse_duration)]
     time: Duration,
     /// What the clients and the simulator draw from.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Also list the commonest kinds of messages and the busiest ranges of each size.
+    #[arg(long, conflicts_with = "processes")]
+    breakdown: bool,
     /// Write a plot of the simulation into this SVG file.
     #[arg(long, conflicts_with = "processes")]
     output: Option<PathBuf>,
@@ -81,6 +85,9 @@ pub fn run(arguments: &ScaleArguments) -> Result<()> {
     for plan in plans {
         let figures = simulated::run(plan)?;
         println!("{figures}");
+        if arguments.breakdown {
+            println!("{}", figures.breakdown);
+        }
         results.push(figures);
     }
     if let Some(path) = &arguments.output {

@@ -5,11 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use kv::RangeInfo;
+use kv::api::Span;
 use parking_lot::Mutex;
 use raft_groups::Stage;
 use tokio::time::sleep;
 
+use super::breakdown::{Breakdown, MessageKinds};
 use super::load::{self, Measured, Plan, busiest};
 use crate::{Monitor, SimCluster, SimSettings};
 
@@ -37,16 +40,25 @@ pub(super) struct Figures {
     pub busiest: [f64; 2],
     /// For each node and second.
     idle_kilobytes: f64,
+    pub breakdown: Breakdown,
 }
 
-/// The messages and bytes that each node has sent.
-type Sent = Arc<Mutex<BTreeMap<u64, (u64, u64)>>>;
+/// What was sent since counting began; `None` at other times.
+type Sent = Arc<Mutex<Option<Traffic>>>;
+
+#[derive(Default)]
+struct Traffic {
+    /// Messages and bytes.
+    by_sender: BTreeMap<u64, (u64, u64)>,
+    kinds: MessageKinds,
+}
 
 /// What each node did in some time.
 struct Work {
     messages: Vec<f64>,
     bytes: f64,
     requests: Vec<f64>,
+    kinds: MessageKinds,
 }
 
 pub(super) fn run(plan: Plan) -> Result<Figures> {
@@ -71,9 +83,11 @@ async fn measure(plan: Plan) -> Result<Figures> {
     let sent = Sent::default();
     let counter = sent.clone();
     cluster.replace_observer(Arc::new(move |passage| {
-        if passage.stage == Stage::Sent {
-            let mut counter = counter.lock();
-            let (messages, bytes) = counter.entry(passage.from.0).or_default();
+        if passage.stage == Stage::Sent
+            && let Some(traffic) = &mut *counter.lock()
+        {
+            traffic.kinds.count(passage);
+            let (messages, bytes) = traffic.by_sender.entry(passage.from.0).or_default();
             *messages += 1;
             *bytes += passage.body.len() as u64;
         }
@@ -88,6 +102,8 @@ async fn measure(plan: Plan) -> Result<Figures> {
     let database = cluster.database_with_timeout(STATEMENT_TIMEOUT);
     let Measured { committed, failed, ranges, work } =
         load::run(&*database, plan, count(&cluster, &sent, plan.time)).await?;
+    let listed = list_ranges(&cluster).await?;
+
     let each = |total: f64| total / committed as f64;
     Ok(Figures {
         nodes: plan.nodes,
@@ -99,12 +115,18 @@ async fn measure(plan: Plan) -> Result<Figures> {
         requests: each(work.requests.iter().sum()),
         busiest: [busiest(&work.messages), busiest(&work.requests)],
         idle_kilobytes: idle.bytes / 1e3 / plan.nodes as f64 / IDLE_TIMES.1.as_secs_f64(),
+        breakdown: Breakdown { kinds: work.kinds, ranges: listed, transactions: committed },
     })
+}
+
+async fn list_ranges(cluster: &SimCluster) -> Result<Vec<RangeInfo>> {
+    let all = Span { start: kv::keys::MIN.into(), end: kv::keys::MAX.into() };
+    Ok(cluster.node(0).context("the first node has stopped")?.admin().ranges(all).await?)
 }
 
 /// Nodes report only a moving average of their requests, which is summed each second.
 async fn count(cluster: &SimCluster, sent: &Sent, time: Duration) -> Work {
-    sent.lock().clear();
+    *sent.lock() = Some(Traffic::default());
     let mut requests = vec![0.0; cluster.len()];
     let steps = time.as_secs().max(1) as u32;
     for _ in 0..steps {
@@ -115,11 +137,12 @@ async fn count(cluster: &SimCluster, sent: &Sent, time: Duration) -> Work {
         }
     }
 
-    let sent = sent.lock();
+    let Traffic { by_sender, kinds } = sent.lock().take().unwrap_or_default();
     Work {
-        messages: sent.values().map(|(messages, _)| *messages as f64).collect(),
-        bytes: sent.values().map(|(_, bytes)| *bytes as f64).sum(),
+        messages: by_sender.values().map(|(messages, _)| *messages as f64).collect(),
+        bytes: by_sender.values().map(|(_, bytes)| *bytes as f64).sum(),
         requests,
+        kinds,
     }
 }
 
