@@ -5,9 +5,8 @@
 //! ```
 //!
 //! One machine cannot show throughput growing, so every node gets the same load, and work is counted instead: messages and
-//! requests in the simulator, CPU time with real processes. The load is far below what a real node serves, and the threshold for
-//! splits is lowered in proportion. Placement is otherwise automatic, but at such a load it balances leases mostly
-//! by their number.
+//! requests in the simulator, CPU time with real processes. The load is far below what a real node serves, and the thresholds for
+//! splitting and balancing by load are lowered in proportion. Placement is otherwise automatic.
 
 mod breakdown;
 mod chart;

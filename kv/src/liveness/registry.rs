@@ -221,7 +221,8 @@ impl Registry {
                 is_leaving: member.membership != Membership::Active,
             }
         };
-        ClusterView::new(self.members.read().values().map(view).collect())
+        let nodes = self.members.read().values().map(view).collect();
+        ClusterView::with_requests_floor(nodes, self.cluster.get().balance_requests_floor)
     }
 
     /// The lowest timestamp that a node protects which is not dead. One whose heartbeat was not read yet may protect anything.

@@ -19,9 +19,6 @@ pub(super) const WORTH_MIN: f64 = 0.05;
 /// Differences in bytes count in full once nodes hold much more than this on the average.
 const BYTES_FLOOR: f64 = (4u64 << 20) as f64;
 
-/// Differences in requests a second count in full once leaseholders serve many more than this on the average.
-const REQUESTS_FLOOR: f64 = 200.0;
-
 /// Two things that are carried: their numbers and what they weigh.
 pub(super) type Load = [f64; 2];
 
@@ -49,9 +46,9 @@ impl Scale {
         Self::of(nodes, copies_on, BYTES_FLOOR)
     }
 
-    /// Of leases.
-    pub fn of_leases(nodes: &[NodeView]) -> Self {
-        Self::of(nodes, leases_on, REQUESTS_FLOOR)
+    /// Of leases. Differences in requests a second count in full once nodes serve many more than the floor on average.
+    pub fn of_leases(nodes: &[NodeView], requests_floor: u64) -> Self {
+        Self::of(nodes, leases_on, requests_floor as f64)
     }
 
     fn of(nodes: &[NodeView], load: fn(&NodeView) -> Load, floor: f64) -> Self {

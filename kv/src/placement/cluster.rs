@@ -2,6 +2,7 @@
 
 use super::NodeView;
 use super::balance::Scale;
+use crate::settings::cluster::BALANCE_REQUESTS_FLOOR;
 
 /// The cluster, as one node sees it. Made once for many decisions.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,10 +14,15 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    /// The view of these nodes.
-    pub fn new(mut nodes: Vec<NodeView>) -> Self {
+    /// The view of these nodes, with the default settings.
+    pub fn new(nodes: Vec<NodeView>) -> Self {
+        Self::with_requests_floor(nodes, BALANCE_REQUESTS_FLOOR)
+    }
+
+    /// The same with this value of `kv.allocator.load_qps_floor`.
+    pub fn with_requests_floor(mut nodes: Vec<NodeView>, requests_floor: u64) -> Self {
         nodes.sort_by_key(|node| node.node_id);
-        let (copies, leases) = (Scale::of_copies(&nodes), Scale::of_leases(&nodes));
+        let (copies, leases) = (Scale::of_copies(&nodes), Scale::of_leases(&nodes, requests_floor));
         ClusterView { nodes, copies, leases }
     }
 

@@ -20,6 +20,9 @@ const REQUESTS_PER_TRANSACTION: f64 = 88.0;
 /// A range is split at this fraction of a node's load, as the default threshold is of what a real node can serve.
 const SPLIT_SHARE: f64 = 0.125;
 
+/// The allocator's floor for requests, as a fraction of that threshold. The defaults have this ratio.
+const FLOOR_SHARE: f64 = 0.08;
+
 /// One run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
@@ -54,6 +57,8 @@ pub(super) async fn run<T>(
     let node_rate = f64::from(plan.warehouses) / plan.nodes as f64 / plan.pace.as_secs_f64();
     let threshold = (node_rate * REQUESTS_PER_TRANSACTION * SPLIT_SHARE).ceil();
     admin.run(&format!("SET CLUSTER SETTING kv.range_split.load_qps_threshold = {threshold}")).await?;
+    let floor = (threshold * FLOOR_SHARE).ceil();
+    admin.run(&format!("SET CLUSTER SETTING kv.allocator.load_qps_floor = {floor}")).await?;
 
     let counts = Counts::default();
     let clients = (0..plan.warehouses as usize).map(|number| client(database, plan, size, number, &counts));

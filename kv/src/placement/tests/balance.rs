@@ -120,6 +120,20 @@ fn a_lease_goes_to_where_there_are_fewer() {
 }
 
 #[test]
+fn a_small_load_is_balanced_only_above_the_floor() {
+    let mut nodes = live(&[1, 2, 3]);
+    for (node, requests) in nodes.iter_mut().zip([280, 150, 170]) {
+        (node.leases, node.requests) = (10, requests);
+    }
+    let mut view = led(&[("", 1.0)]);
+    view.load.as_mut().expect("known").requests = 15.0;
+
+    assert_eq!(action(&view, &nodes), Action::Nothing);
+    let sensitive = ClusterView::with_requests_floor(nodes, 2);
+    assert_eq!(decide(&view, &sensitive).action, Action::TransferLease { node: 2, follows: false });
+}
+
+#[test]
 fn a_lease_goes_to_where_there_are_fewer_requests() {
     let mut nodes = live(&[1, 2, 3]);
     for (node, requests) in nodes.iter_mut().zip([9_000, 100, 5_000]) {

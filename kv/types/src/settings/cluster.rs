@@ -24,6 +24,9 @@ pub(crate) const COPIES_MAX: usize = 9;
 /// The longest duration that can be set, in milliseconds: a year.
 const DURATION_MS_MAX: u64 = 365 * 86_400_000;
 
+/// The default of [`ClusterValues::balance_requests_floor`].
+pub const BALANCE_REQUESTS_FLOOR: u64 = 200;
+
 /// What the numbers are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterValues {
@@ -47,6 +50,8 @@ pub struct ClusterValues {
     pub hibernate_after_ms: u64,
     /// Whether leases move only because they are better elsewhere.
     pub lease_rebalancing: bool,
+    /// Differences in requests a second count in full for the balance once nodes serve many more than this on average. At least 1.
+    pub balance_requests_floor: u64,
     /// How long a node may be silent before its replicas are replaced, in milliseconds; 0 for each node's own setting.
     pub node_dead_after_ms: u64,
     /// How long a node that is cut off from the other regions accepts log-ins and serves stale reads, in milliseconds.
@@ -169,6 +174,15 @@ const DEFINITIONS: &[Definition] = &[
         set: |values, text| text.to_ascii_lowercase().parse().ok().map(|is_on| values.lease_rebalancing = is_on),
     },
     Definition {
+        name: LOAD_QPS_FLOOR,
+        description: "mean requests per second of a node below which leases are balanced mostly by their number",
+        expected: "expected a number of requests a second, at least 1",
+        show: |values| values.balance_requests_floor.to_string(),
+        set: |values, text| {
+            text.parse::<u64>().ok().filter(|floor| *floor > 0).map(|floor| values.balance_requests_floor = floor)
+        },
+    },
+    Definition {
         name: GLOBAL_LEAD,
         description: "how far ahead GLOBAL tables close timestamps: a duration, 0 to derive it from measured latency",
         expected: "expected a duration up to 5s; 0 to derive it from measured latency",
@@ -202,6 +216,7 @@ pub fn feature_of(name: &str) -> Option<Feature> {
     match name {
         TIME_UNTIL_STORE_DEAD => Some(Feature::TIME_UNTIL_STORE_DEAD),
         CUT_OFF_SERVICE | GLOBAL_LEAD => Some(Feature::REGIONS),
+        LOAD_QPS_FLOOR => Some(Feature::v6("cluster setting \"kv.allocator.load_qps_floor\"")),
         _ => None,
     }
 }
@@ -214,6 +229,8 @@ pub const CHECK_INTERVAL: &str = "server.consistency_check.interval";
 pub const CHECK_MAX_RATE: &str = "server.consistency_check.max_rate";
 /// The name of [`ClusterValues::global_lead_ms`].
 pub const GLOBAL_LEAD: &str = "kv.closed_timestamp.lead_for_global_reads_override";
+/// The name of [`ClusterValues::balance_requests_floor`].
+pub const LOAD_QPS_FLOOR: &str = "kv.allocator.load_qps_floor";
 /// The name of [`ClusterValues::merge_after_ms`].
 pub const MERGE_AFTER: &str = "kv.range_merge.cold_after";
 /// The name of [`ClusterValues::node_dead_after_ms`].
@@ -235,6 +252,7 @@ impl ClusterValues {
             merge_after_ms: settings.merge_after_ms,
             hibernate_after_ms: settings.hibernate_after_ms,
             lease_rebalancing: settings.lease_rebalancing,
+            balance_requests_floor: BALANCE_REQUESTS_FLOOR,
             node_dead_after_ms: 0,
             global_lead_ms: 0,
             cut_off_service_ms: 3_600_000,
@@ -414,6 +432,7 @@ mod tests {
             (CHECK_INTERVAL, "1d500ms", "1d500ms"),
             (CHECK_MAX_RATE, "16 mib", "16MiB"),
             (CHECK_MAX_RATE, "1000", "1000"),
+            (LOAD_QPS_FLOOR, "2", "2"),
         ] {
             let mut values = usual();
             values.set(name, given).unwrap();
@@ -437,6 +456,7 @@ mod tests {
             (CHECK_INTERVAL, "99999999999999999999s"),
             (CHECK_MAX_RATE, "-1"),
             (CHECK_MAX_RATE, "1 furlong"),
+            (LOAD_QPS_FLOOR, "0"),
             ("cluster.colour", "blue"),
         ] {
             let mut values = usual();
