@@ -46,6 +46,7 @@ mod shared_clock;
 mod side_transport;
 mod stalls;
 mod store_check;
+mod system_ranges;
 pub mod upgrade;
 mod warm_leases;
 mod zones;

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::Shared;
+use super::{Shared, system_ranges};
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
 use crate::message::NodeRequestKind;
@@ -27,7 +27,9 @@ impl Shared {
         let (range, after_ms) = (replica.descriptor(), self.registry.cluster().get().merge_after_ms);
         let bytes = u64::try_from(replica.stats().total_bytes()).unwrap_or(0);
         let may_merge = self.zones.get().is_some_and(|zones| {
-            !zones.is_boundary(&range.start) && placement::may_merge_left(&range, bytes, zones.at(&range.start))
+            !zones.is_boundary(&range.start)
+                && !system_ranges::starts_at_boundary(&range)
+                && placement::may_merge_left(&range, bytes, zones.at(&range.start))
         });
         let served = replica.served();
         if after_ms == 0 || !may_merge || !self.is_cold(served.requests(), served.busy_ms) {

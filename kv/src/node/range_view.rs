@@ -58,7 +58,7 @@ pub(super) fn view_of(
         non_voters: shared.non_voters_wanted(&descriptor),
         bytes,
         zone: zones.at(&descriptor.start).clone(),
-        zone_boundary: middle_boundary(&zones, &descriptor),
+        zone_boundary: middle_boundary(&zones, &descriptor).or_else(|| shared.system_split_key(&descriptor)),
         load_split_key: held.replica.load_split_key(),
         cold_neighbour: None,
         holds_lease: status.is_leader && held.replica.has_lease_lately(),

@@ -29,6 +29,7 @@ mod solitude;
 mod spread;
 mod stale_stores;
 mod stalls;
+mod system_ranges;
 mod upgrade;
 mod upkeep;
 mod zones;

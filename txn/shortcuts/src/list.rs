@@ -74,6 +74,8 @@ shortcuts! {
     SpaceReclamation = "space-reclamation",
     /// A scan seeks with an iterator that an earlier scan of the same index has left.
     ReusedIterators = "reused-iterators",
+    /// In a large cluster, heartbeats, advisory locks, sequences and notifications are in separate ranges.
+    SystemRanges = "system-ranges",
 
     // Periodic messages
     /// A node of a large cluster gets a summary of the others' heartbeats, instead of reading them all.
