@@ -42,6 +42,7 @@ mod range_info;
 mod range_view;
 mod region_probe;
 mod replicate_queue;
+mod scatter;
 mod shared_clock;
 mod side_transport;
 mod stalls;

@@ -140,6 +140,12 @@ pub trait Admin: Send + Sync + 'static {
     /// As any write; `Invalid` when the node holds no voting replica.
     async fn transfer_lease(&self, key: Bytes, node: u64) -> Result<(), KvError>;
 
+    /// Spreads the leases of the ranges that lie within a span over their voters, as far as their zones allow and it succeeds.
+    ///
+    /// # Errors
+    /// As [`Admin::ranges`].
+    async fn scatter(&self, span: Span) -> Result<(), KvError>;
+
     /// Compares the replicas of every range that overlaps a span, in key order. Takes as long as it takes to read them, at the
     /// bound of the cluster's settings.
     ///
@@ -514,6 +520,10 @@ impl Admin for Shared {
 
     async fn transfer_lease(&self, key: Bytes, node: u64) -> Result<(), KvError> {
         self.send_one(RequestKind::TransferLease(TransferLease { key, target_node: node })).await.map(|_| ())
+    }
+
+    async fn scatter(&self, span: Span) -> Result<(), KvError> {
+        self.scatter_leases(span).await
     }
 
     async fn set_membership(&self, node: u64, membership: Membership) -> Result<u64, KvError> {

@@ -23,6 +23,7 @@ mod narrow_links;
 mod recovery;
 mod runs;
 mod scans;
+mod scatter;
 mod settings;
 mod shared_clock;
 mod solitude;

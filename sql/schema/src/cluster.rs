@@ -48,6 +48,12 @@ pub trait ClusterView: PeerNetwork {
     /// As a write.
     async fn unsplit(&self, start: Bytes, end: Bytes) -> Result<Vec<Bytes>, SqlError>;
 
+    /// Spreads the leases of the ranges that lie within a span over their voters.
+    ///
+    /// # Errors
+    /// When the directory does not answer.
+    async fn scatter(&self, span: Span) -> Result<(), SqlError>;
+
     /// The zone conformance of the ranges that overlap `[start, end)`, in key order.
     ///
     /// # Errors

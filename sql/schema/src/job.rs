@@ -28,6 +28,7 @@ mod context;
 mod formats;
 mod messages;
 mod payload;
+mod presplit;
 mod publisher;
 mod replay;
 mod scan_slots;

@@ -102,6 +102,9 @@ impl ClusterView for OneRange {
     async fn unsplit(&self, start: Bytes, _: Bytes) -> Result<Vec<Bytes>, SqlError> {
         Ok(vec![start])
     }
+    async fn scatter(&self, _: txn::Span) -> Result<(), SqlError> {
+        Ok(())
+    }
     async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
         Ok(vec![ConformanceView {
             range_id: 1,

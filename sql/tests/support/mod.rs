@@ -77,11 +77,17 @@ impl ClusterView for OneRange {
     async fn clocks(&self) -> Vec<sql::ClockView> {
         Vec::new()
     }
-    async fn split_at(&self, _: Bytes) -> Result<(), SqlError> {
+    async fn split_at(&self, key: Bytes) -> Result<(), SqlError> {
+        RANGE_REQUESTS.with_borrow_mut(|requests| requests.push(("split", key)));
         Ok(())
     }
-    async fn unsplit(&self, _: Bytes, _: Bytes) -> Result<Vec<Bytes>, SqlError> {
+    async fn unsplit(&self, start: Bytes, _: Bytes) -> Result<Vec<Bytes>, SqlError> {
+        RANGE_REQUESTS.with_borrow_mut(|requests| requests.push(("unsplit", start)));
         Ok(Vec::new())
+    }
+    async fn scatter(&self, span: txn::Span) -> Result<(), SqlError> {
+        RANGE_REQUESTS.with_borrow_mut(|requests| requests.push(("scatter", span.start)));
+        Ok(())
     }
     async fn conformance(&self, _: Bytes, _: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
         Ok(Vec::new())
@@ -91,7 +97,8 @@ impl ClusterView for OneRange {
         Ok(true)
     }
     fn base_zone(&self) -> Result<Zone, SqlError> {
-        Ok(Zone { num_replicas: Some(3), ..Zone::default() })
+        let range_max_bytes = RANGE_MAX_BYTES.get().unwrap_or(Zone::default().range_max_bytes);
+        Ok(Zone { num_replicas: Some(3), range_max_bytes, ..Zone::default() })
     }
     async fn check(&self, _: Bytes, _: Bytes) -> Result<Vec<CheckView>, SqlError> {
         Ok(Vec::new())
@@ -240,6 +247,10 @@ pub fn node_configs(
 thread_local! {
     /// A node, and the name of a feature that it may not use yet.
     pub static CLOSED_GATE: std::cell::Cell<Option<(u64, &'static str)>> = const { std::cell::Cell::new(None) };
+    /// Replaces the size of ranges in the default zone.
+    pub static RANGE_MAX_BYTES: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
+    /// The splits, unsplits and scatters that were asked for, each with its first key.
+    pub static RANGE_REQUESTS: std::cell::RefCell<Vec<(&'static str, Bytes)>> = const { std::cell::RefCell::new(Vec::new()) };
     static ARE_PEERS_DISTANT: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
     /// The node that does not answer the other SQL nodes in this thread's test.
     pub static UNREACHABLE_PEER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };

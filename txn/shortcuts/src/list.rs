@@ -302,6 +302,8 @@ shortcuts! {
     BackfillChunks = "backfill-chunks",
     /// Several nodes read the chunks of a large table.
     ParallelChunks = "parallel-chunks",
+    /// The new indexes of a large table are split and scattered before several nodes fill them.
+    SplitBeforeBackfill = "split-before-backfill",
     /// A schema change reads its table in pages.
     SchemaScanPages = "schema-scan-pages",
     /// CHECK TABLE, the search for duplicates across regions and the comparison of guard tables read pages.

@@ -206,6 +206,10 @@ impl ClusterView for View {
         Ok(self.admin()?.unsplit(Span { start, end }).await.map_err(txn::Error::from)?)
     }
 
+    async fn scatter(&self, span: Span) -> Result<(), SqlError> {
+        Ok(self.admin()?.scatter(span).await.map_err(txn::Error::from)?)
+    }
+
     async fn conformance(&self, start: Bytes, end: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
         let ranges = self.admin()?.conformance(Span { start, end }).await.map_err(txn::Error::from)?;
         let view = |range: kv::node::Conformance| ConformanceView {

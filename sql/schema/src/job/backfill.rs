@@ -14,6 +14,7 @@ use txn::Timestamp;
 
 use super::context::JobContext;
 use super::messages::Work;
+use super::presplit;
 use super::table_scan::{REPORT_INTERVAL, TableScan};
 
 /// Works on the parts of an index that no checkpoint covers.
@@ -36,15 +37,30 @@ pub(super) async fn backfill(
     });
     restart.await?;
 
-    let missing = context.job.progress().await?.spans.missing(&context.span(index_id));
+    let source = context.span(index_id);
+    let missing = context.job.progress().await?.spans.missing(&source);
+    if is_parallel
+        && missing.first() == Some(&source)
+        && let Err(error) = Box::pin(presplit::split_and_scatter(&scan, &source)).await
+    {
+        // If a row is at fault, the backfill reports that itself.
+        tracing::info!(job = %context.job.id(), code = error.code, "new indexes will split as they grow");
+    }
+
     let filled = scan.run(missing, |span, _| async move {
         context.job.complete_span(&span, unreported.swap(0, Ordering::Relaxed), async { Ok(()) }).await
     });
     tokio::select! {
         biased;
-        filled = Box::pin(filled) => filled,
-        stopped = Box::pin(report(context, unreported)) => stopped,
+        filled = Box::pin(filled) => filled?,
+        stopped = Box::pin(report(context, unreported)) => stopped?,
     }
+
+    // Not `is_parallel`: an earlier attempt may have had other statistics.
+    if context.payload.environment.is_parallel {
+        Box::pin(presplit::allow_merges(context, work)).await?;
+    }
+    Ok(())
 }
 
 /// Stores the number of rows that have been read, until that fails.

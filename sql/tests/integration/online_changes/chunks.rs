@@ -12,7 +12,7 @@ use sql::types::Datum;
 use sql::{Row, Session, SqlNode, SqlSettings};
 use tokio::time::sleep;
 
-use crate::support::{CLOSED_GATE, UNREACHABLE_PEER, nodes_behind, run, session};
+use crate::support::{CLOSED_GATE, RANGE_MAX_BYTES, RANGE_REQUESTS, UNREACHABLE_PEER, nodes_behind, run, session};
 
 const ROWS: usize = 200;
 
@@ -129,6 +129,32 @@ fn both_nodes_fill_and_verify_a_large_table() {
             let [near, far] = cluster.take(|counts| &counts.backfills);
             assert!(near > 0 && (far > 0) == Shortcut::ParallelChunks.is_enabled(), "{change}: {near} and {far}");
             assert_eq!(cluster.ok("CHECK TABLE t").await, Vec::<Row>::new(), "{change}");
+        }
+    });
+}
+
+#[test]
+fn the_new_spans_of_a_large_table_are_split_and_scattered() {
+    with_cluster(async |mut cluster| {
+        RANGE_MAX_BYTES.set(Some(1 << 20));
+        cluster.ok("CREATE INDEX ON t (u)").await;
+        assert!(RANGE_REQUESTS.take().iter().all(|(request, _)| *request == "unsplit"), "the table is small");
+
+        cluster.ok("CREATE TABLE wide (id int PRIMARY KEY, n int, v text)").await;
+        cluster.ok("INSERT INTO wide SELECT i, i, rpad(md5(i::text), 1000, 'x') FROM generate_series(1, 3000) i").await;
+        cluster.ok("SET online_ddl_chunk_rows = 1000").await;
+        for change in ["ALTER TABLE wide ALTER n TYPE text", "CREATE INDEX ON wide (v)"] {
+            cluster.ok(change).await;
+            let requests = RANGE_REQUESTS.take();
+            let [splits @ .., ("scatter", prefix), ("unsplit", released)] = &requests[..] else {
+                panic!("{change}: {requests:?}")
+            };
+
+            // Three megabytes, in pieces of half a range.
+            assert!((4..=9).contains(&splits.len()), "{change}: {} splits", splits.len());
+            assert!(splits.iter().all(|(request, key)| *request == "split" && key.starts_with(prefix)), "{change}");
+            assert_eq!(released, prefix, "{change}");
+            assert_eq!(cluster.ok("CHECK TABLE wide").await, Vec::<Row>::new(), "{change}");
         }
     });
 }
