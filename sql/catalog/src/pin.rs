@@ -322,6 +322,13 @@ impl Pin {
         }
     }
 
+    /// Stops holding back garbage collection, because a durable record protects all that the transaction reads.
+    pub fn forget_snapshot(&self) {
+        if let Some(record) = self.manager.pins.lock().open.get_mut(&self.id) {
+            record.snapshot = None;
+        }
+    }
+
     /// Registers the uses that are not registered yet.
     pub(crate) fn note(&mut self, uses: impl Iterator<Item = TableUse>) {
         /// With more uses, as on a partitioned table, a linear search for each would take quadratic time.

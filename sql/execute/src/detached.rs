@@ -44,6 +44,9 @@ pub trait DetachedSession: Send + Sync {
     /// REQUIRES: the transaction is not historical, and the catalog's version is 0, so that no cached plan fits it.
     fn lend_catalog_to_routines(&mut self);
 
+    /// Lets garbage collection pass the snapshot in other tables. REQUIRES: the job's protected timestamp covers all its reads.
+    fn rely_on_job_protection(&mut self);
+
     /// Runs work on the rows of `table`, and executes the routines that it calls. Those may not use that table (55006),
     /// nor execute DDL or NOTIFY (25006).
     fn serve<'a>(

@@ -92,7 +92,9 @@ impl ClusterView for OneRange {
     async fn conformance(&self, _: Bytes, _: Bytes) -> Result<Vec<ConformanceView>, SqlError> {
         Ok(Vec::new())
     }
-    fn protect(&self, _: txn::Timestamp) {}
+    fn protect(&self, from: txn::Timestamp) {
+        PROTECTED.with_borrow_mut(|protected| protected.push(from));
+    }
     async fn has_expired(&self, _: txn::Span, _: txn::Timestamp) -> Result<bool, SqlError> {
         Ok(true)
     }
@@ -251,6 +253,8 @@ thread_local! {
     pub static RANGE_MAX_BYTES: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
     /// The splits, unsplits and scatters that were asked for, each with its first key.
     pub static RANGE_REQUESTS: std::cell::RefCell<Vec<(&'static str, Bytes)>> = const { std::cell::RefCell::new(Vec::new()) };
+    /// The timestamps that the nodes have protected in all tables, twice a second each.
+    pub static PROTECTED: std::cell::RefCell<Vec<txn::Timestamp>> = const { std::cell::RefCell::new(Vec::new()) };
     static ARE_PEERS_DISTANT: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
     /// The node that does not answer the other SQL nodes in this thread's test.
     pub static UNREACHABLE_PEER: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };

@@ -93,7 +93,8 @@ impl<'a> Key<'a> {
             role: self.table.owner,
             settings: Vec::new(),
         };
-        let session = sessions.open(options).await?;
+        let mut session = sessions.open(options).await?;
+        session.rely_on_job_protection();
         let running = session.running();
 
         for (table, id) in self.catalog.part_tree(self.table.id, self.key.id) {

@@ -170,11 +170,25 @@ impl<'a> JobContext<'a> {
     ///
     /// It includes the commits of all transactions that the job has waited for, because messages carry their clocks.
     pub async fn snapshot(&self, role: u32) -> Result<(Box<dyn DetachedSession>, Running), SqlError> {
-        self.snapshot_at(self.node.database.now()?, role).await
+        self.open(self.node.database.now()?, role).await
+    }
+
+    /// Opens a snapshot at a timestamp. REQUIRES: the job protects that.
+    pub async fn snapshot_at(
+        &self,
+        read_timestamp: Timestamp,
+        role: u32,
+    ) -> Result<(Box<dyn DetachedSession>, Running), SqlError> {
+        let (mut session, running) = self.open(read_timestamp, role).await?;
+        // A parallel job calls no routines, so it reads only its own tables.
+        if self.payload.environment.is_parallel {
+            session.rely_on_job_protection();
+        }
+        Ok((session, running))
     }
 
     /// Opens a snapshot in which expressions run as `role`, and see the sequences that the change creates.
-    pub async fn snapshot_at(
+    async fn open(
         &self,
         read_timestamp: Timestamp,
         role: u32,

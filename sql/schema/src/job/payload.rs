@@ -65,7 +65,7 @@ pub(crate) struct Environment {
     pub transaction_micros: i64,
     #[serde(rename = "chunk_rows")]
     pub chunk_rows: u64,
-    /// Whether several nodes may read chunks, in any order.
+    /// Whether several nodes may read chunks, in any order. Such a job calls no routines.
     #[serde(rename = "is_parallel", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_parallel: bool,
 }

@@ -87,6 +87,10 @@ impl DetachedSession for Detached {
         handle.view = self.running.view.clone();
     }
 
+    fn rely_on_job_protection(&mut self) {
+        self.session.open_handle().pin.forget_snapshot();
+    }
+
     fn serve<'a>(
         &'a mut self,
         table: u32,

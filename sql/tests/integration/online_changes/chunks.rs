@@ -12,7 +12,9 @@ use sql::types::Datum;
 use sql::{Row, Session, SqlNode, SqlSettings};
 use tokio::time::sleep;
 
-use crate::support::{CLOSED_GATE, RANGE_MAX_BYTES, RANGE_REQUESTS, UNREACHABLE_PEER, nodes_behind, run, session};
+use crate::support::{
+    CLOSED_GATE, PROTECTED, RANGE_MAX_BYTES, RANGE_REQUESTS, UNREACHABLE_PEER, nodes_behind, run, session,
+};
 
 const ROWS: usize = 200;
 
@@ -155,6 +157,22 @@ fn the_new_spans_of_a_large_table_are_split_and_scattered() {
             assert!(splits.iter().all(|(request, key)| *request == "split" && key.starts_with(prefix)), "{change}");
             assert_eq!(released, prefix, "{change}");
             assert_eq!(cluster.ok("CHECK TABLE wide").await, Vec::<Row>::new(), "{change}");
+        }
+    });
+}
+
+#[test]
+fn only_a_job_that_calls_routines_holds_back_garbage_collection_everywhere() {
+    with_cluster(async |mut cluster| {
+        cluster.ok("CREATE FUNCTION f(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n; END'").await;
+        for (change, holds_back) in [("CREATE INDEX ON t (u)", false), ("CREATE INDEX ON t (f(u))", true)] {
+            PROTECTED.take();
+            cluster.ok(change).await;
+
+            let mut protected = PROTECTED.take();
+            protected.sort_unstable();
+            let repeats = protected.chunk_by(|one, other| one == other).map(<[_]>::len).max();
+            assert_eq!(repeats > Some(5), holds_back, "{change}: {repeats:?}");
         }
     });
 }
