@@ -8,7 +8,7 @@
 //! (`AS OF SYSTEM TIME`) is covered from the next heartbeat on. Protection ends with a node that is taken for dead, and at
 //! `kv.protected_timestamp.max_age`. No answer depends on it: a read below a threshold is refused in any case.
 //!
-//! Jobs outlive their nodes, so they use [durable records](crate::protection) instead.
+//! Jobs outlive their nodes, so they use [durable records](crate::protection) instead. So does a long query whose tables are known.
 //!
 //! Sources: TiDB's minimum start timestamp; PostgreSQL's `xmin` horizon.
 
@@ -17,14 +17,29 @@ use std::time::Duration;
 use clock::Timestamp;
 
 use super::Shared;
-use crate::api::{KvError, Span};
+use crate::api::{KeyValue, KvError, Span};
 use crate::descriptor::RangeDescriptor;
+use crate::keys;
+use crate::protection::ProtectionRecord;
 
 impl Shared {
     /// What is needed to read at this timestamp, or later, stays.
-    fn protected_timestamp(&self) -> Timestamp {
-        let oldest = self.wall_now().minus(Duration::from_millis(self.registry.cluster().get().protection_ms_max));
-        self.registry.oldest_protected().max(oldest)
+    pub(super) fn protected_timestamp(&self) -> Timestamp {
+        self.registry.oldest_protected().max(self.oldest_protectable())
+    }
+
+    /// No running reader protects anything older.
+    fn oldest_protectable(&self) -> Timestamp {
+        self.wall_now().minus(Duration::from_millis(self.registry.cluster().get().protection_ms_max))
+    }
+
+    /// Decodes a stored record. That of a node's queries is limited in age, like its heartbeat.
+    pub(super) fn protection_record(&self, row: KeyValue) -> Option<ProtectionRecord> {
+        let mut record = ProtectionRecord::from_value(row.value)?;
+        if keys::is_reader_protection(&row.key) {
+            record.read_timestamp = record.read_timestamp.max(self.oldest_protectable());
+        }
+        Some(record)
     }
 
     /// The highest threshold that running readers and durable records allow for a range with this TTL.

@@ -17,7 +17,6 @@ use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::liveness::Membership;
 use crate::placement::regions::Topology;
-use crate::protection::ProtectionRecord;
 use crate::zone::{SpanConfigs, Zone, Zones};
 
 /// How long [`Shared::refresh_zones`] waits.
@@ -59,6 +58,7 @@ impl Shared {
     pub(super) async fn read_zones(&self) -> Result<Arc<Zones>, KvError> {
         let begun = Instant::now();
         let read_at = Timestamp::new(self.hlc.interval().earliest_ns, 0);
+        let readers = self.protected_timestamp();
         let known = self.zones.newest.read().as_ref().map(|known| (known.rows.clone(), known.validator));
         let (known_rows, validator) = known.unwrap_or_default();
 
@@ -76,10 +76,9 @@ impl Shared {
             (protections, zones)
         };
 
-        let records =
-            protections.rows.into_iter().map(|row| ProtectionRecord::from_value(row.value)).collect::<Option<_>>();
+        let records = protections.rows.into_iter().map(|row| self.protection_record(row)).collect::<Option<_>>();
         let records = records.ok_or_else(|| KvError::invalid("a protected timestamp record is malformed"))?;
-        self.store.protections.write().update(read_at, records);
+        self.store.protections.write().update(read_at, readers, records);
 
         if zones.is_unchanged {
             return self.adopt_zones(begun, known_rows, validator);

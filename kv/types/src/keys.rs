@@ -252,6 +252,16 @@ pub fn protection(owner: u64) -> Bytes {
     system(b'p', owner)
 }
 
+/// The record of the long queries on a node. Jobs have lower owners, and schedules higher ones.
+pub fn reader_protection(node_id: u64) -> Bytes {
+    protection(1 << 62 | node_id)
+}
+
+/// Whether a key was made by [`reader_protection`].
+pub fn is_reader_protection(key: &Bytes) -> bool {
+    (reader_protection(0)..protection(1 << 63)).contains(key)
+}
+
 /// The span of all system keys of a kind (`b'l'`, `b'n'`, `b'j'`, `b'c'`, `b's'`, `b'z'`, `b'r'`, `b'p'`).
 pub fn system_span(kind: u8) -> Span {
     Span { start: vec![SYSTEM, kind].into(), end: vec![SYSTEM, kind + 1].into() }

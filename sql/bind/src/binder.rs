@@ -130,6 +130,8 @@ pub struct Binder<'a> {
     pub locks_rows: Option<&'static str>,
     /// Whether it takes advisory locks, or gives them up.
     pub uses_advisory_locks: bool,
+    /// Whether it calls a size function, which may read any table.
+    pub measures_relations: bool,
     /// The routines that were named, by ID.
     pub routines: BTreeSet<u32>,
     /// Whether one of them is left to be called when it is executed.
@@ -204,6 +206,7 @@ impl<'a> Binder<'a> {
             key_locks: BTreeSet::new(),
             locks_rows: None,
             uses_advisory_locks: false,
+            measures_relations: false,
             routines: BTreeSet::new(),
             calls_routines: false,
             changes_settings: false,

@@ -141,7 +141,7 @@ pub use descriptor::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use job_locks::{JobLocks, JobStep, job_lock_id};
 pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key, transaction_number_key};
 pub use locker::Locker;
-pub use manager::{AnalysisTurn, CatalogManager, CatalogPeers, CatalogSettings, CutOff, PinId};
+pub use manager::{AnalysisTurn, CatalogManager, CatalogPeers, CatalogSettings, CutOff, PinId, SnapshotReader};
 pub use pin::{FrozenCatalog, Pin, table_changed};
 pub use readable::KeyFormatter;
 pub use table_locks::TableLocks;

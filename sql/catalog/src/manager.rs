@@ -28,9 +28,9 @@ use super::sequence_cache::SequenceCache;
 use super::{Catalog, keys, store};
 pub use cut_off::CutOff;
 pub(crate) use lock_reports::{LockRequest, Requester};
-pub use pins::PinId;
 use pins::Pins;
 pub(crate) use pins::{ALWAYS_OLDER, PinRecord, Place};
+pub use pins::{PinId, SnapshotReader};
 pub use publish::CatalogPeers;
 pub use statistics::AnalysisTurn;
 
@@ -169,6 +169,15 @@ impl CatalogManager {
     /// The lowest timestamp at which a running transaction may read.
     pub fn oldest_snapshot(&self) -> Option<Timestamp> {
         self.pins.lock().open.values().filter_map(|used| used.snapshot).min()
+    }
+
+    /// What each running transaction may still read.
+    pub fn snapshot_readers(&self) -> Vec<SnapshotReader> {
+        let reader = |record: &PinRecord| {
+            let tables = record.has_all_tables.then(|| record.tables.iter().map(|((id, _), _)| *id).collect());
+            Some(SnapshotReader { snapshot: record.snapshot?, tables })
+        };
+        self.pins.lock().open.values().filter_map(reader).collect()
     }
 
     /// The session of this node that runs a transaction.

@@ -48,6 +48,8 @@ pub struct Pin {
     freezes: Option<Arc<()>>,
     /// A copy of the registered uses, which needs no mutex.
     noted: Vec<TableUse>,
+    /// A copy of [`PinRecord::has_all_tables`].
+    has_all_tables: bool,
     /// When the catalog of the first use was known to be the newest.
     read_at: Timestamp,
     expiration: Expiration,
@@ -82,6 +84,7 @@ impl Pin {
             must_adopt: false,
             freezes: None,
             noted: Vec::new(),
+            has_all_tables: false,
             read_at: pins.read_at,
             has_object_locks: pins.has_object_locks,
             expiration: pins.expiration.clone(),
@@ -319,6 +322,15 @@ impl Pin {
     pub fn reads_from(&self, snapshot: Timestamp) {
         if let Some(record) = self.manager.pins.lock().open.get_mut(&self.id) {
             record.snapshot = Some(snapshot);
+        }
+    }
+
+    /// Registers whether the transaction will read no tables but those that it uses now.
+    pub fn set_has_all_tables(&mut self, has_all_tables: bool) {
+        if std::mem::replace(&mut self.has_all_tables, has_all_tables) != has_all_tables
+            && let Some(record) = self.manager.pins.lock().open.get_mut(&self.id)
+        {
+            record.has_all_tables = has_all_tables;
         }
     }
 

@@ -3,6 +3,7 @@
 mod destinations;
 mod garbage;
 mod job_cluster;
+mod protection;
 mod statistics;
 
 use std::sync::Arc;
@@ -211,6 +212,7 @@ impl Shared {
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups, sql_restore::plan_trials);
+        protection::start(shared);
         garbage::start(shared);
         statistics::start(shared);
     }

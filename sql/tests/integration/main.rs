@@ -37,6 +37,7 @@ mod lookups;
 mod memory;
 mod object_locks;
 mod online_changes;
+mod protection;
 mod queries_as_views;
 mod released_programs;
 mod rewrites;

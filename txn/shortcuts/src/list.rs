@@ -118,6 +118,8 @@ shortcuts! {
     NotificationBatches = "notification-batches",
     /// A node without listeners is not told of notifications.
     QuietNodes = "quiet-nodes",
+    /// A long query that is its whole transaction holds back garbage collection only in its tables.
+    ProtectionByTable = "protection-by-table",
 
     // Routines and functions
     /// The query of a set-returning SQL function replaces its call.

@@ -34,7 +34,8 @@ async fn look(cluster: &SimCluster) -> Result<()> {
     let scan = async |Span { start, end }| {
         jobs.database().begin(TxnOptions::default())?.scan(&ScanRequest::over(start, end)).await
     };
-    let protections = scan(keys::system_span(b'p')).await?.rows;
+    let mut protections = scan(keys::system_span(b'p')).await?.rows;
+    protections.retain(|row| !keys::is_reader_protection(&row.key));
     ensure!(protections.is_empty(), "protected timestamps remain: {protections:?}");
 
     // A lost node's readers hold garbage collection back until the node counts as dead.

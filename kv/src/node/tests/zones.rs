@@ -237,6 +237,33 @@ fn a_protection_record_survives_restarts_clearing_and_merges_until_it_expires() 
     });
 }
 
+#[test]
+fn the_record_of_a_query_protects_its_span_until_it_is_too_old() {
+    simulate(307, async {
+        let cluster = three_regions(307).await;
+        let (admin, past) = (cluster.node(1).admin(), cluster.now(1));
+        admin.split_at(row("m")).await.expect("split");
+        let record = ProtectionRecord {
+            spans: vec![Span { start: row("m"), end: row("n") }],
+            read_timestamp: past,
+            expiration: past.plus(std::time::Duration::from_secs(600)),
+        };
+        let put = Put { key: crate::keys::reader_protection(6), value: record.to_value(), ..Put::default() };
+        cluster.send(1, RequestKind::Put(put)).await.expect("protected");
+        cluster.configure("k", "p", &[("gc.ttlseconds", "1")]).await;
+
+        for key in ["l", "l", "m"] {
+            cluster.put(1, key, "2").await.expect("written");
+        }
+        pass(20).await;
+        assert!(is_collected(&cluster, "l", past).await && !is_collected(&cluster, "m", past).await);
+
+        admin.set_setting("kv.protected_timestamp.max_age", Some("5s")).await.expect("set");
+        pass(20).await;
+        assert!(is_collected(&cluster, "m", past).await);
+    });
+}
+
 async fn is_collected(cluster: &Cluster, key: &str, past: clock::Timestamp) -> bool {
     let header = BatchHeader { read_timestamp: past, historical: true, ..BatchHeader::default() };
     let requests = vec![RequestKind::Get(Get { key: row(key), ..Get::default() }).into()];

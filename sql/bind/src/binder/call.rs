@@ -402,6 +402,7 @@ impl Binder<'_> {
             (_, [_]) => &[PgType::Regclass],
             _ => return Err(no_function(function.name(), &given)),
         };
+        self.measures_relations = true;
         Ok(Expr::new(Op::Effect(Effect::Size(function)), self.coerce_all(args, wanted)?, PgType::Int8))
     }
 

@@ -130,6 +130,7 @@ impl Binder<'_> {
         self.constraints = binder.constraints;
         let condition = condition?;
         self.calls_routines |= binder.calls_routines;
+        self.measures_relations |= binder.measures_relations;
         let mut waits = false;
         condition.walk(&mut |part| waits |= matches!(part.op, Op::Effect(_) | Op::Subquery(_)));
         if waits || !binder.params.is_empty() {

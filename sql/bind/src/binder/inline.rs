@@ -223,6 +223,7 @@ impl Binder<'_> {
         self.scanned.extend(&inner.tables);
         self.tables.append(&mut inner.tables);
         self.past_reads.append(&mut inner.past_reads);
+        self.measures_relations |= inner.measures_relations;
         self.view_levels = self.view_levels.max(levels + inner.view_levels);
         Some(adapted)
     }

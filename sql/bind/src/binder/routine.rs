@@ -438,6 +438,7 @@ impl Binder<'_> {
             return Err(SqlError::unsupported("a parameter in the default of a parameter"));
         }
         self.calls_routines |= binder.calls_routines;
+        self.measures_relations |= binder.measures_relations;
         if ty.base.has_no_values() {
             Ok(value)
         } else {

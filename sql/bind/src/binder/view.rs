@@ -245,6 +245,7 @@ impl Binder<'_> {
         self.scanned.append(&mut inner.scanned);
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.uses_advisory_locks |= inner.uses_advisory_locks;
+        self.measures_relations |= inner.measures_relations;
         self.calls_routines |= inner.calls_routines;
         self.changes_settings |= inner.changes_settings;
         self.view_levels = self.view_levels.max(inner.view_levels);

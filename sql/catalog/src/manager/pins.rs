@@ -17,6 +17,15 @@ pub(crate) const ALWAYS_OLDER: u64 = 0;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PinId(pub(crate) u64);
 
+/// What an open transaction may still read.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SnapshotReader {
+    /// The lowest timestamp that it reads at.
+    pub snapshot: Timestamp,
+    /// The IDs of its tables; `None` if it may yet read any.
+    pub tables: Option<Vec<u32>>,
+}
+
 /// The node's open transactions, and the lease that new ones get.
 #[derive(Default)]
 pub(crate) struct Pins {
@@ -38,6 +47,8 @@ pub(crate) struct Pins {
 pub(crate) struct PinRecord {
     /// The lowest timestamp that the transaction reads at, once it has begun.
     pub snapshot: Option<Timestamp>,
+    /// The transaction will read no tables but those that it uses now.
+    pub has_all_tables: bool,
     /// Each use, with the catalog version at which it began.
     pub tables: Vec<(TableUse, u64)>,
     /// The same of sequences. No savepoint releases them.
@@ -56,7 +67,14 @@ pub(crate) struct Place {
 
 impl PinRecord {
     pub fn new(by: Arc<Activity>) -> Self {
-        PinRecord { snapshot: None, tables: Vec::new(), sequences: BTreeMap::new(), places: BTreeMap::new(), by }
+        PinRecord {
+            snapshot: None,
+            has_all_tables: false,
+            tables: Vec::new(),
+            sequences: BTreeMap::new(),
+            places: BTreeMap::new(),
+            by,
+        }
     }
 
     /// The granted and the queued uses, each with its version, except those queued behind `request`.

@@ -365,6 +365,7 @@ impl Session {
         let params = reread.as_ref().unwrap_or(params);
         let lock_timeout = self.settings.timeouts().lock;
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
+        self.declare_reads(&planned, is_alone);
         // A serializable transaction that may yet write does better to wait, and to read what the other commits.
         let may_push =
             self.modes().is_read_only || is_alone || self.modes().isolation.runs_as != txn::Isolation::Serializable;

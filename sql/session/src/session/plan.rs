@@ -86,6 +86,8 @@ pub(crate) struct Planned {
     pub only_inserts: bool,
     /// It finds rows in a table, rather than only adding them.
     pub reads_tables: bool,
+    /// It is a query that locks and changes no rows, and reads none outside `tables`.
+    pub has_known_reads: bool,
     /// It may call functions that users have made, or fire triggers; or it is DO.
     pub calls_routines: bool,
     /// It calls routines or `set_config`, which its session executes while it runs.
@@ -259,6 +261,7 @@ impl Planned {
                     || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())
                     || plan.mutation().is_some_and(|write| !write.is_plain_insert()),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
+                has_known_reads: matches!(plan, Plan::Rows(_)) && !is_eager && !binder.measures_relations,
                 program: plan.program(),
                 plan,
                 source: None,

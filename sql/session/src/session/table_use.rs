@@ -42,6 +42,15 @@ impl Session {
         self.lock_and_cover(&planned.tables, &planned.row_modes, is_query).await
     }
 
+    /// Registers whether the tables that a plan uses are all that its transaction will read.
+    pub(super) fn declare_reads(&mut self, planned: &Planned, is_alone: bool) {
+        // Temporary tables are not locked. A historical read may also check the tables of policies.
+        let is_known = is_alone && planned.has_known_reads && self.temporary.is_none();
+        if let Some(handle) = &mut self.open.handle {
+            handle.pin.set_has_all_tables(is_known && handle.access.is_none());
+        }
+    }
+
     /// Prepares to read tables, and to lock or change the rows of some.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! What SQL has to do with garbage collection: it says what its transactions still read, and clears what was dropped once its time is over.
+//! Clears dropped indexes once their history has expired.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,17 +19,8 @@ const LATE_BACKFILL_TIME: Duration = Duration::from_secs(60);
 /// When this node first cleared such indexes, by their table and index IDs.
 type Cleared = BTreeMap<(u32, u32), Instant>;
 
-/// How often the node says what its transactions read.
-const PROTECT_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Starts both loops. They end with the node.
+/// Starts the loop. It ends with the node.
 pub(super) fn start(shared: &Arc<Shared>) {
-    let node = Arc::downgrade(shared);
-    shared.tasks.spawn("protect snapshots", async move {
-        while node.upgrade().map(|shared| shared.protect_snapshots()).is_some() {
-            tokio::time::sleep(PROTECT_INTERVAL).await;
-        }
-    });
     let (node, pause) = (Arc::downgrade(shared), shared.sweep_interval);
     shared.tasks.spawn("clear dropped indexes", async move {
         let mut cleared = Cleared::new();
@@ -44,12 +35,6 @@ pub(super) fn start(shared: &Arc<Shared>) {
 }
 
 impl Shared {
-    fn protect_snapshots(&self) {
-        if let Ok(now) = self.database.now() {
-            self.cluster.protect(self.manager.oldest_snapshot().map_or(now, |oldest| oldest.min(now)));
-        }
-    }
-
     /// The first node that lives does it. Two that believe so do no harm.
     async fn clear_expired(&self, cleared: &mut Cleared) -> Result<(), SqlError> {
         if self.cluster.nodes().iter().any(|node| node.live && node.node_id < self.database.gateway()) {

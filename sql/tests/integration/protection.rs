@@ -1,0 +1,61 @@
+//! A long query protects only its tables from garbage collection, if nothing else can be read at its snapshot.
+
+use std::time::Duration;
+
+use clock::Tasks;
+use kv::api::{BatchRequest, RequestKind, ResponseKind, Scan, Sender, Span};
+use kv::keys;
+use kv::protection::ProtectionRecord;
+use shortcuts::Shortcut;
+use sql::SqlSettings;
+use tokio::time::sleep;
+
+use crate::support::{PROTECTED, nodes_behind, run, session};
+
+async fn records(range: &dyn Sender) -> Vec<ProtectionRecord> {
+    let Span { start, end } = keys::system_span(b'p');
+    let requests = vec![RequestKind::Scan(Scan { start, end, ..Scan::default() }).into()];
+    let mut response = range.send(BatchRequest { requests, ..BatchRequest::default() }).await.expect("scanned");
+    let Some(ResponseKind::Rows(found)) = response.responses.remove(0).kind else { panic!("a scan returns rows") };
+    found.rows.into_iter().map(|row| ProtectionRecord::from_value(row.value).expect("a record")).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_with_known_tables_moves_from_the_heartbeat_to_a_record() {
+    let (tasks, mut range) = (Tasks::deterministic(tokio::runtime::Handle::current()), None);
+    let between = |_, sender: std::sync::Arc<dyn Sender>| range.insert(sender).clone();
+    let nodes = nodes_behind(1, 1, SqlSettings::default(), tasks.clone(), tasks, between).await;
+    let (range, mut client) = (range.expect("the node has a range"), session(&nodes[0]).await);
+    for text in [
+        "CREATE TABLE t AS SELECT 1 AS n; CREATE TABLE other (n int)",
+        "CREATE FUNCTION f() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM other); END'",
+    ] {
+        run(&mut client, text).await.expect(text);
+    }
+
+    for (text, has_known_tables) in [
+        ("SELECT pg_sleep(140) FROM t", true),
+        ("SELECT pg_sleep(140), f() FROM t", false),
+        ("SELECT pg_sleep(140), pg_table_size('other') FROM t", false),
+        ("SELECT pg_sleep(140) FROM t; SELECT FROM other", false),
+    ] {
+        let look = async {
+            sleep(Duration::from_secs(1)).await;
+            let early = PROTECTED.take().pop().expect("the node protects something");
+            sleep(Duration::from_secs(130)).await;
+            (early, PROTECTED.take().pop().expect("it still does"), records(&*range).await)
+        };
+        let (result, (snapshot, late, found)) = tokio::join!(Box::pin(run(&mut client, text)), Box::pin(look));
+        result.expect(text);
+
+        let is_narrowed = has_known_tables && Shortcut::ProtectionByTable.is_enabled();
+        assert_eq!((late > snapshot, found.len()), (is_narrowed, usize::from(is_narrowed)), "{text}");
+        for record in found {
+            assert!(record.read_timestamp <= snapshot, "reader_stays_protected: {record:?}");
+            assert_eq!(Vec::from_iter(record.spans.iter().map(|span| span.start[0])), [keys::TABLE, keys::SYSTEM]);
+        }
+
+        sleep(Duration::from_secs(61)).await;
+        assert!(records(&*range).await.is_empty(), "{text}");
+    }
+}
