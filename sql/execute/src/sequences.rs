@@ -76,8 +76,6 @@ impl NodeSequences {
     }
 
     /// Reads a counter, and meanwhile asks the other nodes for their unused values; `None` if it is retired.
-    ///
-    /// A block that is reserved after its node has answered counts as used up, so the result is never too low.
     async fn read_state(&self, sequence: &SequenceDescriptor) -> Result<Option<SequenceState>, SqlError> {
         let counter = sequence.counter().id;
         let read = async {
@@ -99,7 +97,16 @@ impl NodeSequences {
         let Some(mut record) = record else { return Ok(None) };
 
         if record.has_moved() {
-            record.end = self.peers.first_unused_among(counter, record.end, false, blocks).await;
+            let end = record.end;
+            let others = async move {
+                let early = blocks.await;
+                // The last block may have been reserved after its node answered.
+                match early.iter().any(|block| block.1 == end) {
+                    true => early,
+                    false => self.peers.unused_blocks(counter, false).await,
+                }
+            };
+            record.end = self.peers.first_unused_among(counter, end, false, others).await;
         }
         Ok(Some(record.state(sequence)))
     }
