@@ -46,12 +46,20 @@ impl Session {
         done("SET CONSTRAINTS")
     }
 
-    /// Lets a transaction's only statement leave its uniqueness checks to the commit.
-    pub(super) fn postpone_checks(&self, planned: &Planned, statement: &Statement) -> Option<CheckScope> {
+    /// Lets a transaction's only statement leave its uniqueness checks to the commit, unless it has a deadline. A commit cannot
+    /// be abandoned, so an insert whose range had stopped answering would outlast that.
+    pub(super) fn postpone_checks(
+        &self,
+        planned: &Planned,
+        statement: &Statement,
+        deadline: &Deadline,
+    ) -> Option<CheckScope> {
         // These two decide when they know their plan, by `Session::check_at_once_unless_plain`.
         let runs_another =
             matches!(**statement.kind, StatementKind::Explain(_) | StatementKind::Execute(Execute { into: None, .. }));
-        let may_postpone = (planned.is_plain_write() || runs_another) && Shortcut::ConditionalCommit.is_enabled();
+        let may_postpone = (planned.is_plain_write() || runs_another)
+            && !deadline.is_set()
+            && Shortcut::ConditionalCommit.is_enabled();
         may_postpone.then(|| self.deferred.postponed.open_until_commit())
     }
 

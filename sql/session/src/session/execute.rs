@@ -380,7 +380,7 @@ impl Session {
         transaction.set_non_blocking(may_push && is_query);
         let mark = transaction.statement();
         let limit = RowLimit::of_portal(options, self.open.explicit);
-        let checks = if is_alone { self.postpone_checks(&planned, &prepared.statement) } else { None };
+        let checks = if is_alone { self.postpone_checks(&planned, &prepared.statement, deadline) } else { None };
         let mut result = if procedure::may_commit(self, prepared, is_alone) {
             Box::pin(procedure::run(self, &planned, &prepared.statement, params, options, deadline)).await
         } else {
