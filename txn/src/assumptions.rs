@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use kv_types::api::{Request, RequestKind};
 
+use crate::mutation::{self, Mutant};
+
 /// Names one assumption of a transaction. Later ones are greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AssumptionId(pub(crate) u32);
@@ -71,7 +73,7 @@ impl Assumptions {
         let mut unchecked = BTreeSet::from_iter(self.open.iter().flat_map(|assumption| &assumption.keys));
         for request in requests {
             if let Some(RequestKind::Put(put)) = &mut request.kind {
-                put.expects_absent |= unchecked.remove(&put.key);
+                put.expects_absent |= unchecked.remove(&put.key) && !mutation::is(Mutant::CommitConditionDropped);
             }
         }
         assert!(

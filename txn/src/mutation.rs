@@ -35,6 +35,8 @@ clock::mutants! {
     StatementNotRepeated = "statement-not-repeated",
     /// A key that was assumed to be absent is written although it exists.
     AssumptionNotVerified = "assumption-not-verified",
+    /// A commit that is to check the absence of its keys writes them unconditionally.
+    CommitConditionDropped = "commit-condition-dropped",
     /// At READ COMMITTED, the statements of a volatile routine read at their caller's snapshot.
     RoutineKeepsSnapshot = "routine-keeps-snapshot",
     /// A commit at a future timestamp is acknowledged without commit wait.

@@ -7,6 +7,8 @@ clock::mutants! {
     ShortcutPipelineUndo = "shortcut-pipeline-undo",
     /// A conflict restarts a CALL that has already committed.
     ProcedureRetried = "procedure-retried",
+    /// The record of a long query omits its tables.
+    QueryTablesUnprotected = "query-tables-unprotected",
     /// Pending notifications enter the queue newest first.
     NotificationsReordered = "notifications-reordered",
 }

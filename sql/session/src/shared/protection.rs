@@ -24,6 +24,7 @@ use sql_error::SqlError;
 use txn::{Span, Timestamp, TxnOptions};
 
 use super::Shared;
+use crate::mutation::{self, Mutant};
 
 /// Older nodes may act on a heartbeat before they have read the record that it relies on.
 const READER_RECORDS: Feature = Feature::v6("protecting a query's tables");
@@ -115,7 +116,8 @@ impl Shared {
         let read_timestamp = queries.iter().map(|query| query.snapshot).min()?;
         let catalog = self.manager.current();
         let mut tables = BTreeSet::new();
-        for id in queries.iter().flat_map(|query| query.tables.iter().flatten()) {
+        let queries = queries.iter().filter(|_| !mutation::is(Mutant::QueryTablesUnprotected));
+        for id in queries.flat_map(|query| query.tables.iter().flatten()) {
             tables.insert(*id);
             tables.extend(catalog.ids_with_partitions(*id));
         }
