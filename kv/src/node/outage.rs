@@ -34,7 +34,9 @@ pub(super) fn lacks_quorum(shared: &Shared, held: &Held) -> bool {
 /// See [`super::Admin::unavailable_ranges`].
 pub(super) async fn unavailable_ranges(shared: &Shared) -> Result<Vec<UnavailableRange>, KvError> {
     let regions = &shared.registry.regions;
-    let reads_heartbeats = shared.router.lost_voters_at(&keys::node_liveness(shared.identity.node_id)).is_none();
+    // One request reads the heartbeats and the cluster version, which may be in different ranges.
+    let read_keys = [keys::node_liveness(shared.identity.node_id), keys::cluster_version()];
+    let reads_heartbeats = read_keys.iter().all(|key| shared.router.lost_voters_at(key).is_none());
     let is_missing = |node| regions.is_lost(node) || (reads_heartbeats && !shared.registry.is_live(node));
 
     let mut unavailable = Vec::new();

@@ -1,9 +1,10 @@
-//! Gives the busy kinds of system data their own ranges, once the cluster is large.
+//! Separates the nodes' heartbeats from SQL's system data, once the cluster is large.
 //!
 //! Every node writes a heartbeat each interval, and must not wait behind notifications, sequences or advisory locks. A small
-//! cluster keeps them together: these ranges never go idle, and DDL commits faster in one range.
+//! cluster keeps them together, because such ranges never go idle.
 //!
-//! The boundaries are [`keys::SYSTEM_BOUNDARIES`]. They lie within the system's zone, so every part has its configuration.
+//! SQL's data stays in one range until load or size splits it. Each further range would be another quorum that the whole cluster
+//! needs, and could be recovered to a different moment than the catalog.
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
@@ -20,9 +21,9 @@ const SYSTEM_RANGES: Feature = Feature::v6("separate system ranges");
 const NODES_MIN: usize = 10;
 
 impl Shared {
-    /// The key at which a system range is to be split next. That is the last one, so that the remainder keeps its leader.
+    /// The key at which a range is to be split for this reason. It lies within the system's zone, which configures both parts.
     pub(super) fn system_split_key(&self, range: &RangeDescriptor) -> Option<Bytes> {
-        let key = keys::SYSTEM_BOUNDARIES.into_iter().rfind(|key| range.start != *key && range.contains(key))?;
+        let key = Some(keys::LIVENESS_END).filter(|key| range.start != *key && range.contains(key))?;
         let is_due = self.registry.gates().active() >= SYSTEM_RANGES.since
             && Shortcut::SystemRanges.is_taken_at(self.registry.active(), NODES_MIN);
         is_due.then(|| Bytes::from_static(key))
@@ -31,5 +32,5 @@ impl Shared {
 
 /// Whether a range is never merged into its left neighbour, even if the cluster has shrunk.
 pub(super) fn starts_at_boundary(range: &RangeDescriptor) -> bool {
-    keys::SYSTEM_BOUNDARIES.contains(&&range.start[..])
+    range.start == keys::LIVENESS_END
 }

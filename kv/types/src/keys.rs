@@ -39,15 +39,8 @@ pub const MIN: &[u8] = &[META];
 /// Above every key that ranges hold. Descriptors write an empty end for it.
 pub const MAX: &[u8] = &[0xff];
 
-/// Where the system ranges of a large cluster begin, after the one with the directory and the ID counters.
-pub const SYSTEM_BOUNDARIES: [&[u8]; 6] = [
-    b"\x03l",  // Heartbeats, memberships and node descriptors
-    b"\x03o",  // Protected timestamps and advisory locks
-    b"\x03qb", // The catalog and its leases
-    b"\x03qy", // Sequences, dropped indexes and statistics
-    b"\x03q~", // Notifications, jobs, and ranges by their IDs
-    b"\x03s",  // Settings and the cluster version, which are read with the heartbeats; zones
-];
+/// In a large cluster the first range ends here. It keeps the directory, the ID counters, and the nodes' heartbeats and records.
+pub const LIVENESS_END: &[u8] = b"\x03o";
 
 /// What a range keeps under its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

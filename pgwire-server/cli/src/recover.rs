@@ -122,7 +122,7 @@ fn describe(plan: &Plan) {
         );
     }
     if plan.recovers_system() {
-        println!("Range 1 holds the catalog: schema changes may be undone, and sequences may repeat values.");
+        println!("A system range is affected: schema changes may be undone, and sequences may repeat values.");
     }
 }
 

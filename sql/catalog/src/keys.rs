@@ -298,21 +298,16 @@ pub fn kind_of(key: &[u8]) -> Option<Kind> {
 
 #[cfg(test)]
 mod tests {
-    use kv_types::keys::{SYSTEM_BOUNDARIES, node_liveness, node_status};
+    use kv_types::keys::{LIVENESS_END, node_liveness, node_status};
 
     use super::*;
 
     #[test]
-    fn busy_system_keys_have_separate_ranges() {
-        let range_of = |key: Bytes| SYSTEM_BOUNDARIES.partition_point(|start| **start <= key[..]);
-        let advisory = |word| AdvisoryKey { database: word, class: word, object: word, parts: 1 }.encode();
-        let kinds = [
-            [node_liveness(0), node_status(u64::MAX)],
-            [advisory(0), advisory(u32::MAX)],
-            [descriptor_key(0), lease_key(u64::MAX)],
-            [sequence_key(0), sequence_set_key(u32::MAX)],
-            [notifications_key(b""), notifications_key(b"\xff")],
-        ];
-        assert_eq!(kinds.map(|bounds| bounds.map(range_of)), [[1; 2], [2; 2], [3; 2], [4; 2], [5; 2]]);
+    fn busy_system_keys_lie_apart_from_heartbeats() {
+        assert!([node_liveness(u64::MAX), node_status(u64::MAX)].iter().all(|key| key[..] < *LIVENESS_END));
+
+        let advisory = AdvisoryKey { database: 0, class: 0, object: 0, parts: 1 }.encode();
+        let busy = [advisory, descriptor_key(0), lease_key(0), sequence_key(0), notifications_key(b"")];
+        assert!(busy.iter().all(|key| key[..] >= *LIVENESS_END));
     }
 }

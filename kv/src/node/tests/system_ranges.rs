@@ -17,7 +17,7 @@ async fn system_ranges(cluster: &Cluster) -> Vec<RangeDescriptor> {
 
 async fn assert_divided(cluster: &Cluster) {
     let ranges = system_ranges(cluster).await;
-    assert_eq!(Vec::from_iter(ranges.iter().skip(1).map(|range| &range.start[..])), keys::SYSTEM_BOUNDARIES);
+    assert_eq!(Vec::from_iter(ranges.iter().skip(1).map(|range| &range.start[..])), [keys::LIVENESS_END]);
 }
 
 #[test]
