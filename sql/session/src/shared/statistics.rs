@@ -100,8 +100,9 @@ impl Shared {
             }
             match self.manager.report_changes(id, modified, due_at).await {
                 Ok(AnalysisTurn::NotDue) => {}
-                Ok(AnalysisTurn::Claimed) => due.push(table),
-                Ok(AnalysisTurn::Deferred) => {
+                // The claimant also looks once more, for the reports of nodes that restart while they are deferred.
+                Ok(turn @ (AnalysisTurn::Claimed | AnalysisTurn::Deferred)) => {
+                    due.extend((turn == AnalysisTurn::Claimed).then_some(table));
                     deferred.insert(id);
                     catalog.statistics.count_modified(id, 0);
                 }
