@@ -49,6 +49,13 @@ impl Transaction {
         Ok(Some(id))
     }
 
+    /// Whether checking a key only at the commit gives the same result as checking it now. Below SERIALIZABLE, a newer row
+    /// makes a statement that has read something run again, which a commit cannot do.
+    pub fn may_check_at_commit(&self) -> bool {
+        let state = self.state.lock();
+        state.is_serializable() || state.has_read_nothing()
+    }
+
     /// Assumes that a read of [`ReadKind::Existence`] would find all keys. Otherwise like [`Transaction::assume_absent`].
     pub fn assume_present(&self, keys: Vec<Bytes>) -> Option<AssumptionId> {
         self.assume(keys, true, Vec::new(), Vec::new())

@@ -300,10 +300,10 @@ impl Transaction {
             let mut sent = Sent::new(true, header, requests);
             sent.extend_time(self.gateway.settings.request_timeout * (self.buffered_bytes() / BYTES_A_TIMEOUT) as u32);
             match self.send(sent.header.clone(), sent.requests.clone()).await {
-                Err(KvError::NotOnePhase(_)) => return Ok(OnePhase::Unsuitable),
                 Err(refused) if is_conditional && conditional_commit::is_failed_condition(&refused) => {
                     return Ok(OnePhase::ConditionFailed(Box::new(sent)));
                 }
+                Err(KvError::NotOnePhase(_)) => return Ok(OnePhase::Unsuitable),
                 answer => {
                     if let Err(KvError::CommitPushed(pushed)) = &answer {
                         let late_ns = pushed.actual.wall_ns.saturating_sub(self.read_timestamp().wall_ns);

@@ -250,8 +250,11 @@ impl<'a> Writer<'a> {
     fn put_unchecked(&self, claims: &[Claim<'_>], dependents: &[(Bytes, Bytes)]) -> Result<bool, SqlError> {
         let Running { transaction, deferred, catalog, view, .. } = self.running;
         // A commit cannot check the keys of other regions.
-        let is_for_commit =
-            || deferred.postponed.lasts_until_commit() && claims.iter().all(|claim| claim.rivals.is_empty());
+        let is_for_commit = || {
+            deferred.postponed.lasts_until_commit()
+                && transaction.may_check_at_commit()
+                && claims.iter().all(|claim| claim.rivals.is_empty())
+        };
         if claims.is_empty()
             || !(is_for_commit() || deferred.postponed.admits_next())
             || first_repeated(claims).is_some()

@@ -262,6 +262,11 @@ impl Settings {
         SettingsMark { base: self.base.clone(), before: self.before.clone(), after_local: self.after_local.clone() }
     }
 
+    /// Whether a rollback would restore anything.
+    pub fn has_uncommitted_changes(&self) -> bool {
+        self.before.is_some()
+    }
+
     /// Undoes what was set since the mark.
     pub fn go_back(&mut self, mark: &SettingsMark, changes: &mut Vec<(String, String)>) {
         self.before = mark.before.clone();

@@ -255,9 +255,10 @@ impl Session {
             || self.may_have_lost_table_locks()
     }
 
-    /// Whether a commit would neither read nor write anything more.
+    /// Whether a commit would neither read nor write anything more, and could fail without leaving a setting changed.
     pub(super) fn commits_directly(&self) -> bool {
         !self.has_work_before_commit()
+            && !self.settings.has_uncommitted_changes()
             && self.open.locked.is_empty()
             && self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_none() && handle.outbox.count() == 0)
     }

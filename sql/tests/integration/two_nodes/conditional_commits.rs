@@ -48,7 +48,6 @@ fn an_insert_takes_one_round_trip() {
             ("INSERT INTO t VALUES (2, 2, 1)", 1),
             ("EXECUTE add (13)", 1),
             ("EXPLAIN ANALYZE INSERT INTO t VALUES (14, 14, 1)", 1),
-            ("UPDATE t SET code = 15 WHERE id = 10", 2),
         ] {
             let ((), trips) = counting_trips(ok(client, text)).await;
             assert_eq!(trips, expected, "{text}");
@@ -113,5 +112,26 @@ fn a_statement_timeout_ends_that_wait() {
         let (error, trips) = counting_trips(error_of(client, "INSERT INTO t VALUES (2, 22, 1)")).await;
         assert_eq!(error.code, "57014");
         assert!(trips < 16, "{trips} round trips");
+    });
+}
+
+#[test]
+fn a_duplicate_undoes_the_settings_of_its_implicit_transaction() {
+    at_each_level(async |_, client| {
+        assert_eq!(error_of(client, "SET app.tenant = 'other'; INSERT INTO t VALUES (1, 10, 1)").await.code, "23505");
+        ok(client, "DO $$ BEGIN ASSERT coalesce(current_setting('app.tenant', true), '') = ''; END $$").await;
+    });
+}
+
+#[test]
+fn a_statement_that_has_read_runs_again_when_another_takes_its_key() {
+    at_each_level(async |beside, client| {
+        let text = "INSERT INTO t SELECT 20, 20, 1 WHERE NOT EXISTS (SELECT FROM t WHERE id = 20)";
+        let rival = async {
+            // After the far statement's first read, and before its next request.
+            tokio::time::sleep(ROUND_TRIP).await;
+            ok(beside, "INSERT INTO t VALUES (20, 21, 2)").await;
+        };
+        tokio::join!(Box::pin(ok(client, text)), Box::pin(rival));
     });
 }

@@ -89,10 +89,15 @@ impl Transaction {
     }
 }
 
-/// Whether a conditional commit was refused for a reason that reading its keys may resolve.
+/// Whether a conditional commit was refused for a reason that reading its keys may resolve. A range may have split after
+/// another copy of the request had committed.
 pub(super) fn is_failed_condition(error: &KvError) -> bool {
     matches!(
         error,
-        KvError::KeyExists(_) | KvError::LockUnavailable(_) | KvError::Overwritten(_) | KvError::BelowGcThreshold(_)
+        KvError::KeyExists(_)
+            | KvError::LockUnavailable(_)
+            | KvError::Overwritten(_)
+            | KvError::BelowGcThreshold(_)
+            | KvError::NotOnePhase(_)
     )
 }
