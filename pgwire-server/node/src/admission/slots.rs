@@ -52,9 +52,10 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    pub fn of(timeouts: &Timeouts) -> Self {
+    pub fn of(timeouts: &Timeouts, role_limit: Option<Duration>) -> Self {
         // The other half is for the waiters that are due before it, and for its own work.
-        let limits = [timeouts.statement, timeouts.transaction].into_iter().flatten().map(|limit| limit / 2);
+        let limits =
+            [timeouts.statement, timeouts.transaction, role_limit].into_iter().flatten().map(|limit| limit / 2);
         let max_bypass = limits.fold(timeouts.admission_bypass.unwrap_or_default(), Duration::min);
         Patience { max_wait: timeouts.admission, max_bypass }
     }
@@ -218,8 +219,11 @@ impl Queue {
     fn expire(&mut self, now: Instant) {
         self.waiters
             .retain(|_, waiter| waiter.patience.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
-        let is_due =
-            |waiter: &Waiter| waiter.patience.max_wait.is_none() && now - waiter.arrived >= waiter.patience.max_bypass;
+        // One that is about to be refused is better left to that.
+        let is_due = |Waiter { arrived, patience, .. }: &Waiter| {
+            now - *arrived >= patience.max_bypass
+                && patience.max_wait.is_none_or(|max_wait| patience.max_bypass < max_wait)
+        };
         self.due = self.waiters.iter().filter(|(_, waiter)| is_due(waiter)).map(|(number, _)| *number).collect();
     }
 

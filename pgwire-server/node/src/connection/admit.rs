@@ -28,7 +28,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub(super) async fn wait_for_admission(&mut self, cancel: &CancelToken) -> Result<(), SqlError> {
         let _span = traces::span!("admission wait");
         let role = Claimant::of(self.session.share());
-        let admitted = pin!(self.shared.admission.clone().admit(role, Patience::of(&self.session.timeouts())));
+        let admitted = pin!(
+            self.shared
+                .admission
+                .clone()
+                .admit(role, Patience::of(&self.session.timeouts(), self.session.share().statement_time()))
+        );
         let mut deadline = self.session.deadline(&self.options(false, cancel));
         self.ticket = Some(watched(&mut self.framed, cancel, pin!(deadline.hold(cancel, admitted))).await?);
         Ok(())

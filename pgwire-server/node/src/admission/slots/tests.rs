@@ -35,7 +35,7 @@ fn the_newest_waiter_goes_first_while_the_oldest_is_about_to_be_refused() {
 #[test]
 fn a_long_queue_is_served_newest_first_until_a_waiter_is_due() {
     let (mut slots, now, []) = full([]);
-    let patience = |statement| Patience::of(&Timeouts { statement, ..Timeouts::default() });
+    let patience = |statement| Patience::of(&Timeouts { statement, ..Timeouts::default() }, None);
     let mut turns =
         [None, None, Some(LONG_WAIT * 6), None, None].map(|limit| slots.arrive(APP, now, patience(limit)).1.unwrap());
 
@@ -48,11 +48,12 @@ fn a_long_queue_is_served_newest_first_until_a_waiter_is_due() {
         holder = next as u64 + 2;
     }
     assert_eq!(slots.waiting(), 1);
+    assert_eq!(Patience::of(&Timeouts::default(), Some(LONG_WAIT * 2)).max_bypass, LONG_WAIT);
 }
 
 #[test]
 fn without_bypass_a_long_queue_keeps_its_order() {
-    let (mut slots, now, [mut oldest, mut newest]) = full([None; 2]);
+    let (mut slots, now, [mut oldest, mut newest]) = full([Some(HOLD_MAX + DELAY), None]);
     slots.tick(now + HOLD_MAX, true, DELAY);
     assert_eq!((oldest.try_recv(), newest.try_recv()), (Ok(()), Err(TryRecvError::Empty)));
 }
