@@ -174,6 +174,8 @@ async fn clean_up_together(gateway: &Gateway, leftovers: Leftovers, timestamp: T
             join_all(staged.chunks(1).map(|alone| end_staged(gateway, alone))).await;
         }
     };
+    // The other transactions are not part of this statement's trace.
+    let gathered = traces::Instrument::instrument(gathered, traces::suspended());
     // Whoever meets an intent that is not marked waits for its resolution.
     let _ = futures::join!(send_batches(gateway, marks.chunks(BATCH_REQUESTS).collect()), gathered);
 }

@@ -221,7 +221,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 continue;
             }
             let simple = matches!(message, Frontend::Query(_) | Frontend::PassedOver { kind: b'Q', .. });
-            let span = self.session.trace_span();
+            let span = self.trace_span(&message);
             let handled = std::pin::pin!(AssertUnwindSafe(self.handle(message)).catch_unwind()).instrument(span).await;
             match handled {
                 Ok(Ok(())) => {}
@@ -239,6 +239,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             sql::cpu::pause().await;
         }
         Ok(())
+    }
+
+    /// The span for handling a message, within the trace of its statement.
+    fn trace_span(&mut self, message: &Frontend) -> traces::Span {
+        match message {
+            // The rest of a failed COPY gets no answer, which would end the trace.
+            Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => return traces::Span::none(),
+            Frontend::Parse(_) | Frontend::Query(_) => self.session.end_trace(None),
+            _ => {}
+        }
+        self.session.trace_span()
     }
 
     /// Ends a connection in the middle of whose message something panicked, outside what a statement's own panic is an error of: what

@@ -13,16 +13,19 @@ use clock::Tasks;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, Url, redirect};
 use sql::{SqlNode, StatementTrace};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 
-const QUEUED_TRACES_MAX: usize = 1_000;
+const QUEUED_SPANS_MAX: usize = 50_000;
 /// Keeps a request at a few megabytes, which collectors accept by default.
 const BATCH_SPANS: usize = 4_000;
 /// How long a trace waits for others to share its request.
 const BATCH_DELAY: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A trace, and its room in the queue.
+type Queued = (Arc<StatementTrace>, OwnedSemaphorePermit);
 
 /// A collector.
 #[derive(Clone, Debug)]
@@ -57,25 +60,26 @@ impl Collector {
 
     /// Exports the node's traces from now on.
     pub(crate) fn export(self, sql: &SqlNode, tasks: &Tasks) {
-        let (sender, queue) = mpsc::channel(QUEUED_TRACES_MAX);
+        let ((sender, queue), room) = (mpsc::unbounded_channel(), Arc::new(Semaphore::new(QUEUED_SPANS_MAX)));
         let dropped = Arc::new(AtomicU64::new(0));
         drop(tasks.spawn("export traces", self.run(queue, dropped.clone())));
         sql.export_traces(move |trace| {
-            if sender.try_send(trace).is_err() {
+            let permit = room.clone().try_acquire_many_owned(trace.spans.len() as u32);
+            if !permit.is_ok_and(|permit| sender.send((trace, permit)).is_ok()) {
                 dropped.fetch_add(1, Ordering::Relaxed);
             }
         });
     }
 
-    async fn run(self, mut queue: mpsc::Receiver<Arc<StatementTrace>>, dropped: Arc<AtomicU64>) {
+    async fn run(self, mut queue: mpsc::UnboundedReceiver<Queued>, dropped: Arc<AtomicU64>) {
         let mut next_warning = Instant::now();
-        while let Some(first) = queue.recv().await {
+        while let Some((first, _)) = queue.recv().await {
             if queue.is_empty() {
                 tokio::time::sleep(BATCH_DELAY).await;
             }
             let (mut spans, mut batch) = (first.spans.len(), vec![first]);
             while spans < BATCH_SPANS
-                && let Ok(trace) = queue.try_recv()
+                && let Ok((trace, _)) = queue.try_recv()
             {
                 spans += trace.spans.len();
                 batch.push(trace);

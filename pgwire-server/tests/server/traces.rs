@@ -118,6 +118,17 @@ async fn settings_and_privileges_select_the_traces() -> Result<()> {
     assert_eq!(all.len(), 4);
     ann.batch_execute(&format!("SHOW TRACE '{}'", all[0])).await?;
     assert_eq!(code(ann.batch_execute(&format!("SHOW TRACE '{}'", all[3])).await), Some(SqlState::UNDEFINED_OBJECT));
+
+    // The settings at the start of a statement count.
+    admin
+        .batch_execute(
+            "BEGIN; SET LOCAL statement_trace.enabled = on; SET app.tenant = acme; DELETE FROM t WHERE n = 1; COMMIT",
+        )
+        .await?;
+    assert_eq!(
+        column(&admin, "SHOW TRACES", "statement").await?[..3],
+        ["COMMIT", "DELETE FROM t WHERE n = $1", "SELECT $1 / $2"]
+    );
     node.stop().await
 }
 

@@ -212,7 +212,8 @@ impl Notifications {
             moves.through = moves.through.max(through);
         });
         if was_idle {
-            self.database.tasks().spawn("queue notifications", self.clone().serve_moves());
+            traces::suspended()
+                .in_scope(|| self.database.tasks().spawn("queue notifications", self.clone().serve_moves()));
         }
     }
 
@@ -236,7 +237,8 @@ impl Notifications {
         inboxes.insert(session, inbox);
         if self.cursor.borrow().is_none() {
             self.cursor.send_replace(Some(position));
-            self.database.tasks().spawn("read notifications", self.clone().read_from(position));
+            traces::suspended()
+                .in_scope(|| self.database.tasks().spawn("read notifications", self.clone().read_from(position)));
         }
     }
 

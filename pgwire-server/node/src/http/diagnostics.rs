@@ -34,9 +34,11 @@ fn process() -> String {
     text
 }
 
-/// A command that prints an encryption key may contain that key, or a token for it.
+/// A command that prints an encryption key may contain that key, or a token for it. A collector's URL and headers
+/// may hold credentials.
 fn without_key_commands(arguments: impl Iterator<Item = String>) -> Vec<String> {
-    let is_secret = |flag: &str| flag.starts_with("--") && flag.ends_with("-key-command");
+    let is_secret =
+        |flag: &str| flag.starts_with("--otlp-") || (flag.starts_with("--") && flag.ends_with("-key-command"));
     let mut shown: Vec<String> = Vec::new();
     for argument in arguments {
         shown.push(match argument.split_once('=') {
@@ -55,5 +57,9 @@ mod tests {
         let given = ["--encryption-key-command", "echo a=b", "--previous-encryption-key-command=echo c", "--data=d"];
         let shown = super::without_key_commands(given.into_iter().map(str::to_owned));
         assert_eq!(shown, [given[0], "<redacted>", "--previous-encryption-key-command=<redacted>", given[3]]);
+        assert_eq!(
+            super::without_key_commands(["--otlp-headers=a=b".to_owned()].into_iter()),
+            ["--otlp-headers=<redacted>"]
+        );
     }
 }

@@ -28,6 +28,8 @@ struct RunningTrace {
     /// `None` if the statement was not sampled.
     trace: Option<Trace>,
     statement: Option<Statement>,
+    /// As of the start: the end of a transaction may restore other settings.
+    min_duration: Duration,
 }
 
 impl Session {
@@ -56,19 +58,20 @@ impl Session {
 #[cold]
 fn start(session: &mut Session) -> Span {
     let running = session.tracer.running.get_or_insert_with(|| {
-        let rate = session.settings.base().settings.changed("statement_trace.sample_rate");
+        let settings = &session.settings.base().settings;
+        let min_duration = Duration::from_millis(settings.integer("statement_trace.min_duration").unwrap_or(0) as u64);
+        let rate = settings.changed("statement_trace.sample_rate");
         let is_sampled = rate.and_then(|rate| rate.parse().ok()).is_none_or(|rate| session.shared.random.chance(rate));
         let trace = is_sampled.then(|| Trace::start(session.shared.database.gateway()));
-        Box::new(RunningTrace { trace, statement: None })
+        Box::new(RunningTrace { trace, statement: None, min_duration })
     });
     running.trace.as_ref().map_or_else(Span::none, Trace::span)
 }
 
 #[cold]
-fn finish(session: &mut Session, RunningTrace { trace, statement }: RunningTrace, error_code: Option<&str>) {
-    let base = session.settings.base();
-    let min_duration = Duration::from_millis(base.settings.integer("statement_trace.min_duration").unwrap_or(0) as u64);
-    let is_wanted = base.settings.frequent.traces_statements && !statement.as_ref().is_some_and(shows_traces);
+fn finish(session: &mut Session, running: RunningTrace, error_code: Option<&str>) {
+    let RunningTrace { trace, statement, min_duration } = running;
+    let is_wanted = !statement.as_ref().is_some_and(is_left_out);
     let Some(trace) = trace.filter(|trace| is_wanted && trace.elapsed() >= min_duration) else { return };
 
     let Finished { mut spans, omitted } = trace.finish("statement");
@@ -91,10 +94,10 @@ fn finish(session: &mut Session, RunningTrace { trace, statement }: RunningTrace
         backend_pid: session.activity.backend_pid,
         user_id: session.activity.user.id,
         user: session.activity.user.name.to_string(),
-        database: base.database.to_string(),
+        database: session.settings.base().database.to_string(),
         started_micros: session.now_micros().unwrap_or(0).saturating_sub_unsigned(duration_micros),
         duration_micros,
-        statement: statement.map(|statement| without_constants(&statement.sql, TEXT_BYTES_MAX)),
+        statement: statement.as_ref().map(|statement| without_constants(&statement.sql, TEXT_BYTES_MAX)),
         error_code: error_code.map(str::to_owned),
     };
     let trace = Arc::new(StatementTrace { summary, spans });
@@ -102,8 +105,14 @@ fn finish(session: &mut Session, RunningTrace { trace, statement }: RunningTrace
     session.tracer.latest = Some(trace);
 }
 
-fn shows_traces(statement: &Statement) -> bool {
-    matches!(**statement.kind, StatementKind::Sessions(SessionsStatement::ShowTraces | SessionsStatement::ShowTrace(_)))
+/// Such statements would replace the session's latest trace. The value of a SET may also be a bare word, which is no constant.
+fn is_left_out(statement: &Statement) -> bool {
+    matches!(
+        **statement.kind,
+        StatementKind::Sessions(SessionsStatement::ShowTraces | SessionsStatement::ShowTrace(_))
+            | StatementKind::Set { .. }
+            | StatementKind::Sql(sqlparser::ast::Statement::Reset(_))
+    )
 }
 
 /// The layers below SQL know a table only by its ID.
