@@ -10,7 +10,7 @@ use shortcuts::Shortcut;
 use sql::SqlSettings;
 use tokio::time::sleep;
 
-use crate::support::{PROTECTED, nodes_behind, run, session};
+use crate::support::{PROTECTED, node_configs, nodes_behind, run, session};
 
 async fn records(range: &dyn Sender) -> Vec<ProtectionRecord> {
     let Span { start, end } = keys::system_span(b'p');
@@ -58,4 +58,25 @@ async fn a_query_with_known_tables_moves_from_the_heartbeat_to_a_record() {
         sleep(Duration::from_secs(61)).await;
         assert!(records(&*range).await.is_empty(), "{text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_index_that_the_catalog_has_is_not_cleared_whatever_the_dropped_list_says() {
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    let config = node_configs(1, 1, SqlSettings::default(), tasks.clone(), tasks, |_, range| range).remove(0);
+    let database = config.database.clone();
+    let node = sql::SqlNode::start(config).await.expect("the node starts");
+    let mut client = session(&node).await;
+    run(&mut client, "CREATE TABLE t AS SELECT 1 AS n").await.expect("created");
+
+    // The state after a recovery that has undone DROP TABLE in the catalog's range only.
+    let ids = run(&mut client, "SELECT 't'::regclass::oid::int8").await.expect("found");
+    let sql_types::Datum::Int8(id) = ids[0][0] else { panic!("an OID") };
+    let index_id = node.catalog().table(id as u32).expect("the table").primary.index_id;
+    let transaction = database.begin(txn::TxnOptions::default()).expect("begun");
+    sql_catalog::dropped::record_unused(&transaction, id as u32, index_id).await.expect("recorded");
+    transaction.commit().await.expect("committed");
+
+    sleep(Duration::from_millis(3 * SqlSettings::default().dropped_poll_ms)).await;
+    assert_eq!(run(&mut client, "TABLE t").await.expect("read").len(), 1);
 }

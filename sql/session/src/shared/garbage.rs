@@ -55,7 +55,11 @@ impl Shared {
     async fn clear_if_expired(&self, index: DroppedIndex, cleared: &mut Cleared) -> Result<(), SqlError> {
         let id = (index.table_id, index.index_id);
         let (start, end) = index_span(index.table_id, index.index_id);
-        if cleared.get(&id).is_some_and(|at| at.elapsed() < LATE_BACKFILL_TIME)
+        // If the system range was split, loss-of-quorum recovery can undo a drop in the catalog and leave its record.
+        let is_in_use =
+            self.manager.current().table(index.table_id).is_some_and(|table| table.has_index_at(index.index_id));
+        if is_in_use
+            || cleared.get(&id).is_some_and(|at| at.elapsed() < LATE_BACKFILL_TIME)
             || !self.cluster.has_expired(Span { start, end }, index.unused_since).await?
         {
             return Ok(());
