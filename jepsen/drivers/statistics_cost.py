@@ -14,9 +14,11 @@ from servers import eventually, running
 
 BATCH = 100
 PAIRS = 500
-TURN_OFF = {
-    "pg_stat_statements": "SET pg_stat_statements.track = none",
-    "all statistics": "SET pg_stat_statements.track = none; SET track_counts = off",
+# The settings with and without each feature.
+FEATURES = {
+    "pg_stat_statements": ("RESET ALL", "SET pg_stat_statements.track = none"),
+    "all statistics": ("RESET ALL", "SET pg_stat_statements.track = none; SET track_counts = off"),
+    "tracing": ("RESET ALL; SET statement_trace.enabled = on; SET statement_trace.min_duration = '1s'", "RESET ALL"),
 }
 
 
@@ -45,8 +47,7 @@ def measure(db: psycopg.Connection[Any], pid: int) -> None:
         "simple": lambda key: db.pgconn.exec_(b"SELECT n FROM t WHERE k = %d" % key),
     }
 
-    on = "SET pg_stat_statements.track = top; SET track_counts = on"
-    for what, off in TURN_OFF.items():
+    for what, (on, off) in FEATURES.items():
         for protocol, read in reads.items():
             percents = []
             for pair in range(PAIRS):

@@ -46,8 +46,9 @@ pub use sql_schema::cluster::{
 pub use sql_schema::password;
 pub use sql_session::{
     ConnectionLimits, Disconnect, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
-    SessionParams, SqlNodeConfig, SqlSettings, StatementTrace, SuspendedStatement, TraceSummary, TransactionStatus,
+    SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
 };
+pub use sql_stats::{StatementTrace, TraceSummary};
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.

@@ -26,7 +26,7 @@ impl SqlNode {
     }
 
     /// Hands each statement trace that this node keeps to `exporter`, which must not block.
-    pub fn export_traces(&self, exporter: impl Fn(Arc<sql_session::StatementTrace>) + Send + Sync + 'static) {
+    pub fn export_traces(&self, exporter: impl Fn(Arc<sql_stats::StatementTrace>) + Send + Sync + 'static) {
         self.shared.resources.stats.traces.export_to(Box::new(exporter));
     }
 

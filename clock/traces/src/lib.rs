@@ -22,7 +22,8 @@ pub use record::{Attribute, SpanRecord};
 pub use recorder::is_recording;
 #[doc(hidden)]
 pub use recorder::{TARGET, with_recorder};
-pub use trace::{Finished, Trace, attach, inherited, suspended};
+pub use recording::Finished;
+pub use trace::{Trace, attach, inherited, suspended};
 #[doc(hidden)]
 pub use tracing::info_span;
 pub use tracing::{Instrument, Span, field};

@@ -7,12 +7,21 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{Finished, SpanRecord};
+use crate::SpanRecord;
 
 pub(crate) const ROOT_ID: u32 = 1;
 
 /// A trace that reaches this many spans drops the shorter half, and all later spans that are as short.
 pub(crate) const SPANS_MAX: usize = 2_000;
+
+/// The result of a trace.
+#[derive(Debug)]
+pub struct Finished {
+    /// In depth-first order, with siblings by their start. The root is first.
+    pub spans: Vec<SpanRecord>,
+    /// How many short spans were dropped because there were too many.
+    pub omitted: u64,
+}
 
 pub(crate) struct Recording {
     pub node_id: u64,

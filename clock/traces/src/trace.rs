@@ -8,21 +8,12 @@ use tracing::Span;
 
 use crate::SpanRecord;
 use crate::recorder::{self, CARRIER, Parent, TARGET, with_recorder};
-use crate::recording::{ROOT_ID, Recording};
+use crate::recording::{Finished, ROOT_ID, Recording};
 
 /// A trace that is being recorded. Dropping it discards it.
 pub struct Trace {
     recording: Arc<Recording>,
     root: Span,
-}
-
-/// The result of a trace.
-#[derive(Debug)]
-pub struct Finished {
-    /// In depth-first order, with siblings by their start. The root is first.
-    pub spans: Vec<SpanRecord>,
-    /// How many short spans were dropped because there were too many.
-    pub omitted: u64,
 }
 
 impl Trace {

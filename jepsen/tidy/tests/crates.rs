@@ -156,6 +156,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-plan",
             "sql-execute",
             "sql-session",
+            "sql-stats",
         ],
     ),
     ("meridian-client", &[]),

@@ -33,4 +33,3 @@ pub use session::{
     TransactionStatus,
 };
 pub use shared::{Shared, SqlNodeConfig, SqlSettings};
-pub use sql_stats::{StatementTrace, TraceSummary};

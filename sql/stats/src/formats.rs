@@ -35,7 +35,8 @@ fn statistics_messages() {
         error_code: Some("57014".into()),
     };
     let (summary, span) = (golden.json("TraceSummary", summary), golden.json("SpanRecord", span));
-    golden.json("StatementTrace", crate::StatementTrace { summary, spans: vec![span] });
+    let trace = golden.json("StatementTrace", crate::StatementTrace { summary, spans: vec![span] });
+    golden.json("Report, of traces", Report { traces: vec![trace], ..Report::default() });
 
     let node = NodeStats::new(100);
     let key =

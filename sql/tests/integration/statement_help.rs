@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The values of placeholders that have no rule in their topic. Any other lower-case word stands for a name.
-const SAMPLES: [(&str, &str); 16] = [
+const SAMPLES: [(&str, &str); 17] = [
     ("n id pid value expression time", "1"),
     ("boolean condition", "true"),
     ("query statement", "SELECT 1"),
@@ -19,6 +19,7 @@ const SAMPLES: [(&str, &str); 16] = [
     ("bound", "DEFAULT"),
     ("target", "TABLE t"),
     ("other_event", "DELETE"),
+    ("'trace_id'", "'0123456789abcdef0123456789abcdef'"),
     ("'code'", "'BEGIN END'"),
     ("'snapshot'", "'1.0000000000'"),
 ];

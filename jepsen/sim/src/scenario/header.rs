@@ -38,6 +38,7 @@ fn set(settings: &mut SimSettings, name: &str, value: u64) -> Result<()> {
     match name {
         "closed_timestamp_interval_ms" => settings.kv.closed_timestamp_interval_ms = value,
         "follower_reads_idle_ms" => settings.kv.follower_reads_idle_ms = value,
+        "gc_garbage_bytes_min" => settings.kv.gc_garbage_bytes_min = value,
         "gc_interval_ms" => settings.kv.gc_interval_ms = value,
         "gc_ttl_ms" => settings.kv.gc_ttl_ms = value,
         "hibernate_after_ms" => settings.kv.hibernate_after_ms = value,

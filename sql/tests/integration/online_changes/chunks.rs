@@ -165,7 +165,8 @@ fn the_new_spans_of_a_large_table_are_split_and_scattered() {
 fn only_a_job_that_calls_routines_holds_back_garbage_collection_everywhere() {
     with_cluster(async |mut cluster| {
         cluster.ok("CREATE FUNCTION f(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n; END'").await;
-        for (change, holds_back) in [("CREATE INDEX ON t (u)", false), ("CREATE INDEX ON t (f(u))", true)] {
+        for (change, holds_back) in [("CREATE INDEX ON t (u)", false), ("CREATE INDEX CONCURRENTLY ON t (f(u))", true)]
+        {
             PROTECTED.take();
             cluster.ok(change).await;
 
