@@ -37,8 +37,10 @@ pub(super) struct Figures {
     pub per_second: f64,
     /// At each of [`PERCENTILES`], of all operations.
     pub latency_us: [u64; 4],
-    /// Operations that ended in a serialization failure or a deadlock. None is tried again.
+    /// Operations that ended in a serialization failure or a deadlock. Only TPC-C repeats them.
     pub errors: u64,
+    /// The same for each operation that succeeded.
+    pub errors_each: f64,
     /// What the system's processes used for each operation that succeeded.
     pub each: Usage,
     /// Their system calls for each, where these were counted.
@@ -102,6 +104,7 @@ pub(super) async fn run<O: Operation>(
         per_second: done as f64 / elapsed.as_secs_f64(),
         latency_us: PERCENTILES.map(|percentile| latencies.value_at_percentile(percentile)),
         errors,
+        errors_each: errors as f64 / done.max(1) as f64,
         each: after.each_since(&before, done),
         system_calls: calls.transpose()?.map(|calls| calls / done.max(1) as f64),
         entries_a_sync: log.map(|(then, now)| (now[1] - then[1]) as f64 / (now[0] - then[0]) as f64),
@@ -135,10 +138,18 @@ async fn repeat<O: Operation>((mut operation, mut connection): (O, Connection), 
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Figures { per_second, latency_us: [p50, _, p99, _], errors, each, system_calls, entries_a_sync } = self;
+        let Figures {
+            per_second,
+            latency_us: [p50, _, p99, _],
+            errors,
+            errors_each,
+            each,
+            system_calls,
+            entries_a_sync,
+        } = self;
         let Usage { processor_us, threads_us, context_switches, bytes_written, disk_flushes, tcp_segments } = each;
         let threads = Vec::from_iter(threads_us.iter().map(|(name, us)| format!("{name} {us:.0}"))).join(", ");
-        writeln!(f, "{per_second:.0}/s, p50 {p50} µs, p99 {p99} µs, {errors} errors")?;
+        writeln!(f, "{per_second:.0}/s, p50 {p50} µs, p99 {p99} µs, {errors} errors ({errors_each:.3} each)")?;
         write!(f, "    each: {processor_us:.0} µs ({threads}), {context_switches:.1} context switches, ")?;
         write!(f, "{bytes_written:.0} bytes written, {disk_flushes:.2} flushes, {tcp_segments:.1} TCP segments")?;
         system_calls.iter().try_for_each(|calls| write!(f, ", {calls:.1} system calls"))?;

@@ -10,18 +10,26 @@ use tokio_postgres::{Client, Error, Row};
 use super::closed_loop::{Connection, Operation};
 use super::queries::copy;
 
-/// One client.
-pub(super) struct Terminal(tpcc::Terminal);
+/// One client. After a conflict it repeats the same transaction, or the mix would drift toward those that never conflict.
+pub(super) struct Terminal {
+    number: usize,
+    size: Size,
+    random: Random,
+    /// Determines the transaction that is to succeed next.
+    seed: u64,
+}
 
 impl Terminal {
     pub fn new(number: usize, warehouses: i32, random: Random) -> Self {
-        Terminal(tpcc::Terminal::new(number, Size::specified(warehouses), random))
+        Terminal { number, size: Size::specified(warehouses), seed: random.next_u64(), random }
     }
 }
 
 impl Operation for Terminal {
     async fn once(&mut self, connection: &mut Connection) -> Result<(), Error> {
-        self.0.transact(connection).await
+        tpcc::Terminal::new(self.number, self.size, Random::from_seed(self.seed)).transact(connection).await?;
+        self.seed = self.random.next_u64();
+        Ok(())
     }
 }
 
