@@ -49,9 +49,15 @@ async fn a_trace_follows_a_blocked_update_to_its_leaseholder_and_holds_no_values
     holder.batch_execute("SET CLUSTER SETTING kv.allocator.lease_rebalancing.enabled = false").await?;
     holder.batch_execute("INSERT INTO vault VALUES ('secret key', 'secret note')").await?;
     let leaseholder: i64 = column(&holder, "SHOW RANGES FROM TABLE vault", "leaseholder").await?[0].parse()?;
-    let gateway = leaseholder % 3 + 1;
-    let client = connect_to_database(([127, 0, 0, 1], demo.sql_port + gateway as u16 - 1).into(), "postgres").await?;
-    client.batch_execute("SET statement_trace.enabled = on").await?;
+    let (mut gateway, mut client) = (leaseholder, demo.connect().await?);
+    for port in demo.sql_port..demo.sql_port + 3 {
+        let other = connect_to_database(([127, 0, 0, 1], port).into(), "postgres").await?;
+        other.batch_execute("SET statement_trace.enabled = on; SELECT").await?;
+        let node_id = spans(&other, "SHOW TRACE").await?[0].node_id;
+        if node_id != leaseholder {
+            (gateway, client) = (node_id, other);
+        }
+    }
 
     holder.batch_execute("BEGIN; SELECT FROM vault FOR UPDATE").await?;
     let release = async {
