@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::api::BatchRequest;
+use crate::api::{BatchRequest, RequestKind};
 use crate::router::span_of;
 use crate::{keys, pace};
 
@@ -86,7 +86,10 @@ struct Tally {
 impl KeySampler {
     pub fn note_batch(&self, batch: &BatchRequest) {
         let count = batch.requests.len() as i64;
-        if count == 0 || self.countdown.fetch_sub(count, Ordering::Relaxed) > count {
+        // A waiter asks about its lock's holder many times a second, at that transaction's first key. Its wait is counted instead.
+        let kind = batch.requests.first().and_then(|request| request.kind.as_ref());
+        let is_no_access = matches!(kind, None | Some(RequestKind::PushTxn(_) | RequestKind::QueryTxn(_)));
+        if is_no_access || self.countdown.fetch_sub(count, Ordering::Relaxed) > count {
             return;
         }
 

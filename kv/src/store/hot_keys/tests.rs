@@ -64,3 +64,15 @@ async fn a_light_load_is_measured_soon_after_a_heavy_one() {
     let hot = sampler.hot_keys();
     assert!(hot.len() == 1 && (9.0..11.0).contains(&hot[0].requests_per_second), "{hot:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_pushes_of_a_waiter_make_no_key_hot() {
+    let sampler = KeySampler::default();
+    let pushee = crate::api::TxnMeta { anchor: key(1, 7), ..Default::default() };
+    let push = RequestKind::PushTxn(Box::new(crate::api::PushTxn { pushee, ..Default::default() }));
+    for _ in 0..200 {
+        sampler.note_batch(&BatchRequest { requests: vec![push.clone().into()], ..BatchRequest::default() });
+        advance(Duration::from_millis(50)).await;
+    }
+    assert!(sampler.hot_keys().is_empty());
+}
