@@ -38,5 +38,3 @@ export function list(items, limit = 8) {
   const distinct = [...new Set(items)];
   return distinct.slice(0, limit).join(", ") + (distinct.length > limit ? ` and ${distinct.length - limit} more` : "");
 }
-
-export const regionName = (name) => name || "No region";

@@ -20,7 +20,8 @@ function describeCluster({ nodes: rows, reports }) {
 
   const regions = [...new Set(nodes.map((node) => node.region))].map((name, color) => {
     const members = nodes.filter((node) => node.region === name);
-    return { name, color, nodes: members, isDown: members.every((node) => node.isDown) };
+    const label = name || (members.length === nodes.length ? "All nodes" : "Nodes without a region");
+    return { name, label, color, nodes: members, isDown: members.every((node) => node.isDown) };
   });
   return { nodes, regions, local: nodes.find((node) => node.lastReport?.is_local) };
 }

@@ -1,7 +1,9 @@
 // Checks of a single node's report. Each is named after its Prometheus alert, which is also its runbook entry.
-// `find` returns a description if the node has the problem. Increases cover the last minute.
+// `find` gets the node's report and those of the others, and returns a description if the node has the problem.
+// Increases cover the last minute.
 
 import * as format from "../lib/format.js";
+import { median } from "../lib/values.js";
 
 const DAY = 86400;
 
@@ -15,6 +17,18 @@ const hasStatus = (...statuses) => ({ status, reason }) => statuses.includes(sta
 
 const nearLimit = (used, limit, fraction, unit = format.number) => ({ gauges }) =>
   gauges[limit] > 0 && gauges[used] > fraction * gauges[limit] && `${unit(gauges[used])} of ${unit(gauges[limit])} in use`;
+
+const meanSync = ({ increases }) => increases.raft_log_sync_seconds_sum / increases.raft_log_sync_seconds_count;
+
+/** `usual` is the median sync time of the other nodes, if there are any. */
+export const isSlowSync = (seconds, usual) => seconds > 0.05 || seconds > Math.max(0.01, 4 * usual);
+
+/** Per transaction that waited. */
+export const meanCommitWait = ({ increases }) => increases.txn_commit_wait_seconds_total / increases.txn_commit_waits_total || 0;
+
+/** Nodes that share one clock do not wait, whatever the bound. */
+export const hasHighClockError = ({ gauges: { clock_error_seconds: error }, increases }) =>
+  error > 0.05 && increases.txn_commit_wait_seconds_total > error;
 
 export const NODE_CHECKS = [
   {
@@ -68,11 +82,20 @@ export const NODE_CHECKS = [
     action: "Enlarge the volume or add nodes. Paused jobs and a long `gc.ttlseconds` keep old row versions on disk.",
   },
   {
+    alert: "ClockErrorHigh",
+    tone: "warn",
+    title: "The clock error bound is high",
+    find: (report) =>
+      hasHighClockError(report) && `commits wait up to ${format.seconds(2 * report.gauges.clock_error_seconds)}, twice the bound`,
+    action: "Run `SHOW CLOCK` to see where the bound comes from, and check the machine's time synchronization.",
+  },
+  {
     alert: "SlowLogSync",
     tone: "warn",
     title: "Disk syncs are slow",
-    find: ({ increases: { raft_log_sync_seconds_sum: total, raft_log_sync_seconds_count: syncs } }) =>
-      total / syncs > 0.1 && `${format.seconds(total / syncs)} per sync in the last minute`,
+    find: (report, others) =>
+      isSlowSync(meanSync(report), median(others.map(meanSync).filter(Number.isFinite))) &&
+      `${format.seconds(meanSync(report))} per sync in the last minute`,
     action: "Look for other users of the disk, and check the volume's IOPS limit.",
   },
   {
@@ -81,15 +104,6 @@ export const NODE_CHECKS = [
     title: "Memory is nearly exhausted",
     find: nearLimit("memory_resident_bytes", "memory_limit_bytes", 0.9, format.bytes),
     action: "Cancel large statements on the Sessions page, or give the node more memory.",
-  },
-  {
-    alert: "ClockErrorHigh",
-    tone: "warn",
-    title: "The clock error bound is high",
-    // Nodes that share one clock do not wait, whatever the bound.
-    find: ({ gauges: { clock_error_seconds: error }, increases }) =>
-      error > 0.05 && increases.txn_commit_wait_seconds_total > error && `commits wait up to ${format.seconds(2 * error)}`,
-    action: "Run `SHOW CLOCK` to see where the bound comes from, and check the machine's time synchronization.",
   },
   {
     alert: "CertificateExpiring",

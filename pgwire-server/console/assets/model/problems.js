@@ -1,12 +1,14 @@
-// The cluster's current problems. Each is `{ alert, tone, title, details, action }`; `alert` names its runbook entry.
+// The cluster's current problems. Each is `{ alert, tone, title, details, action }`; `alert` names its runbook entry, if any.
 
 import * as format from "../lib/format.js";
 import { pollQuery } from "../lib/resources.js";
 import { sum } from "../lib/values.js";
+import { isRunning, lockOwner, lockWaits } from "./locks.js";
 import { NODE_CHECKS } from "./node-checks.js";
 
 const HOUR = 3600;
 const BACKUP_AGE_MAX = 26 * HOUR;
+const LOCK_WAIT_SECONDS_MAX = 10;
 
 /** The problems, worst first; the checks that could not run; and whether some are still loading. */
 export function loadProblems(cluster) {
@@ -21,11 +23,16 @@ export function loadProblems(cluster) {
   const silent = cluster.nodes.filter((node) => !node.isDown && !node.report);
   if (silent.length > 0) skipped.push(`${nodeList(silent)} could not be checked: no recent report`);
 
+  // Every page runs these checks, and there can be many locks, so they are listed only if a statement may be stuck.
+  const sessions = rows("Lock waits", pollQuery("sessions", 5));
+  const mayBeStuck = sessions.some((session) => isRunning(session) && session.statement_age > LOCK_WAIT_SECONDS_MAX);
+
   const problems = [
     ...cluster.regions.map(nodesDown),
     unavailableRanges(rows("Ranges", pollQuery("unavailable-ranges", 5)), cluster),
     underreplicatedRanges(cluster),
-    ...NODE_CHECKS.map((check) => checkNodes(check, cluster)),
+    ...nodeProblems(cluster.nodes, cluster),
+    mayBeStuck && longLockWaits(rows("Lock waits", pollQuery("locks", 5)), sessions),
     failedJobs(rows("Jobs", pollQuery("jobs", 20)), cluster),
     missingBackups(cluster.local?.report?.gauges ?? {}),
     oldProofs(rows("Proven backups", pollQuery("backup-proofs", 20))),
@@ -80,11 +87,35 @@ function underreplicatedRanges(cluster) {
   };
 }
 
+/** The failed checks of some of the cluster's nodes. */
+export const nodeProblems = (nodes, cluster) => NODE_CHECKS.map((check) => checkNodes(check, nodes, cluster)).filter(Boolean);
+
 /** One problem for all nodes that fail a check, with a line for each distinct finding. */
-function checkNodes({ find, ...problem }, cluster) {
-  const findings = Map.groupBy(cluster.nodes, (node) => node.report && find(node.report));
+function checkNodes({ find, ...problem }, nodes, cluster) {
+  const otherReports = (node) => cluster.nodes.filter((other) => other !== node && other.report).map((other) => other.report);
+  const findings = Map.groupBy(nodes, (node) => node.report && find(node.report, otherReports(node)));
   const details = [...findings].filter(([finding]) => finding).map(([finding, nodes]) => `${nodeList(nodes)}: ${finding}`);
   return details.length > 0 && { ...problem, details };
+}
+
+/** Advisory locks are left out, because applications wait for them on purpose, as in a leader election. */
+function longLockWaits(locks, sessions) {
+  const waits = lockWaits(locks).filter((wait) => wait.age > LOCK_WAIT_SECONDS_MAX && !wait.key.startsWith("advisory lock"));
+  const blocker = (lock) => {
+    const state = sessions.find((session) => session.pid === lock.pid)?.state;
+    return lockOwner(lock) + (state ? ` (${state})` : "");
+  };
+  const describe = (wait) =>
+    `${lockOwner(wait)} has waited ${format.seconds(wait.age)}` +
+    (wait.table_name ? ` on table ${wait.table_name}` : "") +
+    (wait.blockers.length > 0 ? `, blocked by ${format.list(wait.blockers.map(blocker), 3)}` : "");
+
+  return waits.length > 0 && {
+    tone: "warn",
+    title: waits.length === 1 ? "A session is blocked by a lock" : `${format.number(waits.length)} sessions are blocked by locks`,
+    details: waits.slice(0, 3).map(describe),
+    action: "Finish the blocking transaction, or end its session on the Sessions page.",
+  };
 }
 
 function failedJobs(jobs, cluster) {

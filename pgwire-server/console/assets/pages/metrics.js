@@ -1,7 +1,6 @@
 // Charts of SQL traffic and of the nodes, for a chosen period and region.
 
 import { h } from "../lib/dom.js";
-import { regionName } from "../lib/format.js";
 import { poll } from "../lib/resources.js";
 import { loadCluster } from "../model/cluster.js";
 import { trafficCharts } from "../ui/traffic.js";
@@ -13,7 +12,7 @@ const state = { seconds: 300, region: null };
 export function metricsPage() {
   const regions = loadCluster().data?.regions ?? [];
   const shown = regions.filter(({ name }) => state.region === null || name === state.region);
-  const regionOptions = [[null, "All regions"], ...regions.map(({ name }) => [name, regionName(name)])];
+  const regionOptions = [[null, "All regions"], ...regions.map(({ name, label }) => [name, label])];
 
   return [
     heading("Metrics", "SQL traffic by the region that clients are connected to, and each node's CPU, disk and storage engine.",

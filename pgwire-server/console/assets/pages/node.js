@@ -1,24 +1,34 @@
-// One node: its state, charts, hot keys and events.
+// One node: its state, problems, charts, hot keys and events.
 
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { poll } from "../lib/resources.js";
+import { assessNodes, pollRecentVitals } from "../model/bottlenecks.js";
 import { loadCluster } from "../model/cluster.js";
+import { meanCommitWait } from "../model/node-checks.js";
+import { nodeProblems } from "../model/problems.js";
 import { hotKeyPanel } from "../ui/hot-keys.js";
+import { problemList } from "../ui/problem-list.js";
 import { tableState } from "../ui/table.js";
 import { vitalCharts } from "../ui/vitals.js";
 import { badge, facts, heading, loaded, notice, panel, periodChoice } from "../ui/widgets.js";
+import { findingBadges } from "./bottlenecks.js";
 import { eventPanel } from "./events.js";
 
 const state = { ...tableState(), seconds: 300 };
 
 export const nodePage = (id) =>
-  loaded(loadCluster(), ({ nodes }) => {
-    const node = nodes.find((node) => node.id === id);
+  loaded(loadCluster(), (cluster) => {
+    const node = cluster.nodes.find((node) => node.id === id);
     if (!node) return notice(`The cluster has no node ${id}.`);
 
+    const recent = pollRecentVitals().data;
+    const findings = recent ? assessNodes(cluster.nodes, recent).find((row) => row.id === id).findings : [];
+    const problems = nodeProblems([node], cluster);
+
     return [
-      heading(`Node ${id}`, [badge(node.status, node.tone), " ", node.report?.reason], periodChoice(state)),
+      heading(`Node ${id}`, [badge(node.status, node.tone), " ", findingBadges(findings), node.report?.reason], periodChoice(state)),
+      problems.length > 0 && panel("Problems", null, problemList({ problems, skipped: [] }, { showsRunbook: true })),
       panel("Summary", null, h("div.padded", summary(node))),
       loaded(poll("vitals", { seconds: state.seconds, node: id }, 4), (history) => vitalCharts(history, [node])),
       hotKeyPanel((row) => row.node_id === id),
@@ -38,5 +48,7 @@ function summary({ address, region, zone, build, replicas, bytes, report }) {
     Replicas: format.number(replicas),
     Data: format.bytes(bytes),
     Connections: format.number(gauges.sql_connections),
+    "Clock error": format.seconds(gauges.clock_error_seconds),
+    "Commit wait": format.seconds(report && meanCommitWait(report)),
   });
 }

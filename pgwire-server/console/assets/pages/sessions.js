@@ -3,7 +3,7 @@
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { pollQuery } from "../lib/resources.js";
-import { integers } from "../lib/values.js";
+import { isRunning, lockOwner, lockWaits } from "../model/locks.js";
 import { actionButton } from "../ui/action.js";
 import { codeColumn, column, filterInput, numberColumn, table, tableState } from "../ui/table.js";
 import { badge, heading, loaded, panel } from "../ui/widgets.js";
@@ -11,7 +11,7 @@ import { badge, heading, loaded, panel } from "../ui/widgets.js";
 const sessionState = tableState();
 const waitState = tableState();
 
-const isRunning = (session) => !session.state.startsWith("idle");
+const BLOCKED = "waiting for a lock";
 
 /** Any client can set the application name, so sessions are hidden only while they look like one of our own polls. */
 const isConsolePoll = (session) =>
@@ -25,24 +25,31 @@ const SESSION_COLUMNS = [
   column("Application", "application_name"),
   column("State", "state", stateBadge),
   codeColumn("Last statement", "statement"),
-  numberColumn("Age", "statement_age", format.seconds),
+  numberColumn("Statement age", "statement_age", format.seconds),
   column("", null, (session) => h("div.actions", isRunning(session) && cancelButton(session), terminateButton(session))),
 ];
 
 const pollSessions = () => pollQuery("sessions", 2);
+const pollLocks = () => pollQuery("locks", 2);
+
+/** The server reports a blocked session as active, like PostgreSQL. */
+function markBlocked(sessions) {
+  const waiting = new Set(pollLocks().data?.rows.filter((lock) => !lock.granted).map((lock) => lock.pid));
+  return sessions.map((session) => (isRunning(session) && waiting.has(session.pid) ? { ...session, state: BLOCKED } : session));
+}
 
 export function lockWaitPanel() {
-  const sessions = pollSessions().data?.rows ?? [];
-  return panel("Lock waits", null, loaded(pollQuery("locks", 2), ({ rows }) => waitTable(rows, sessions)));
+  const sessions = markBlocked(pollSessions().data?.rows ?? []);
+  return panel("Lock waits", null, loaded(pollLocks(), ({ rows }) => waitTable(rows, sessions)));
 }
 
 export function sessionsPage() {
   return [
     heading("Sessions", "Clients of all nodes, and the locks that they wait for.", filterInput(sessionState, "Filter sessions")),
     lockWaitPanel(),
-    panel("Open sessions", null, loaded(pollSessions(), ({ rows }) =>
+    panel("Open sessions", "Statement age is the time since the last statement started", loaded(pollSessions(), ({ rows }) =>
       table(sessionState, {
-        rows: rows.filter((session) => !isConsolePoll(session)),
+        rows: markBlocked(rows.filter((session) => !isConsolePoll(session))),
         columns: SESSION_COLUMNS,
         emptyText: "No clients are connected.",
         key: (session) => session.pid,
@@ -52,7 +59,7 @@ export function sessionsPage() {
 }
 
 function stateBadge(session) {
-  if (isRunning(session)) return badge(session.state, "busy");
+  if (isRunning(session)) return badge(session.state, session.state === BLOCKED ? "bad" : "busy");
   return badge(session.state, session.state !== "idle" && "warn");
 }
 
@@ -60,20 +67,16 @@ function waitTable(locks, sessions) {
   const byPid = new Map(sessions.map((session) => [session.pid, session]));
   const party = (lock, button) => {
     const session = byPid.get(lock.pid);
-    if (!session) return h("p", lock.pid ? `PID ${lock.pid}` : `Transaction ${lock.transaction_id}`);
+    if (!session) return h("p", lockOwner(lock));
     return h("div.party",
       h("div", h("b", session.pid), ` ${session.user_name} `, stateBadge(session), h("code.clamp", session.statement)),
       button(session));
   };
 
-  const holders = locks.filter((lock) => lock.granted && lock.waiters !== "{}");
-  const blockers = (wait) => {
-    const found = holders.filter((lock) => lock.key === wait.key && integers(lock.waiters).includes(wait.pid));
-    return found.length > 0 ? found.map((lock) => party(lock, terminateButton)) : "–";
-  };
+  const blockers = (wait) => (wait.blockers.length > 0 ? wait.blockers.map((lock) => party(lock, terminateButton)) : "–");
 
   return table(waitState, {
-    rows: locks.filter((lock) => !lock.granted).sort((a, b) => b.age - a.age),
+    rows: lockWaits(locks),
     columns: [
       { ...column("Waiting", "pid", (wait) => party(wait, cancelButton)), style: "third" },
       { ...column("Blocked by", null, blockers), style: "third" },

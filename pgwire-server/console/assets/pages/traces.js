@@ -3,11 +3,12 @@
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { pollQuery } from "../lib/resources.js";
+import { OPERATIONS } from "../model/operations.js";
 import { analyzeTrace } from "../model/trace.js";
 import { nodeLink, traceLink } from "../ui/links.js";
 import { column, filterInput, numberColumn, table, tableState } from "../ui/table.js";
 import { waterfall, waterfallLegend } from "../ui/waterfall.js";
-import { badge, bar, choice, empty, facts, heading, loaded, panel } from "../ui/widgets.js";
+import { badge, bar, choice, empty, facts, glossary, heading, loaded, panel } from "../ui/widgets.js";
 
 const listState = { ...tableState(), sortBy: "started" };
 const traceState = { id: null, minShare: 0 };
@@ -81,7 +82,7 @@ const statementFacts = (trace) =>
       Session: [`PID ${trace.pid} on `, nodeLink(trace.node_id, `node ${trace.node_id}`)],
     }));
 
-/** One line that names the operations with the most self time. */
+/** Names and explains the operations with the most self time. */
 function summary({ duration, operations }) {
   const notable = operations.slice(0, 3).filter(({ self_ms }, rank) => rank === 0 || self_ms > NOTABLE_SHARE * duration);
   const describe = ({ operation, kind, self_ms, spans }) => [
@@ -91,8 +92,11 @@ function summary({ duration, operations }) {
     ")",
   ];
 
-  return h("p.padded", `Of ${format.milliseconds(duration)}, the largest share went to `,
-    notable.map((each, rank) => [rank > 0 && ", then ", describe(each)]), ".");
+  return [
+    h("p.padded", `Of ${format.milliseconds(duration)}, the largest share went to `,
+      notable.map((each, rank) => [rank > 0 && ", then ", describe(each)]), ". Point at any operation below for its meaning."),
+    glossary(notable.map(({ operation }) => [operation, OPERATIONS[operation]]).filter(([, text]) => text)),
+  ];
 }
 
 /** A waterfall of the spans that lasted at least a share of the statement's duration, and their ancestors. */

@@ -25,7 +25,7 @@ export const conflictPanel = (isShown) =>
       table(state, {
         rows: rows.filter(isShown),
         columns: COLUMNS,
-        emptyText: "No transaction has waited for a lock or lost a conflict.",
+        emptyText: "None so far. A transaction appears here only after it ends; for those that are waiting now, see Lock waits on the Sessions page.",
         key: (row) => [row.database_name, row.user_name, row.statements].join(),
         detail: (row) => [facts({ Database: row.database_name, User: row.user_name }), h("pre", row.statements)],
       })));

@@ -36,7 +36,7 @@ function arcs(regions) {
     const width = 20 + 7 * label.length;
 
     return svg("g.link", { class: (regions[from].isDown || regions[to].isDown) && "bad" },
-      svg("title", `Round trip between ${format.regionName(regions[from].name)} and ${format.regionName(regions[to].name)}`),
+      svg("title", `Round trip between ${regions[from].label} and ${regions[to].label}`),
       svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" }, svg("path", { d: path })),
       svg("svg", { x: `${x((from + to) / 2)}%`, y: `${100 - height}%` },
         svg("rect", { x: -width / 2, y: -11, width, height: 22, rx: 11 }), svg("text", label)));
@@ -50,13 +50,11 @@ function regionCard(region, regions, replicasPerCell) {
 
   return h("article.region", { class: region.isDown && "is-down" },
     h("header",
-      h("h3", swatch(region.color), format.regionName(region.name)),
-      region.isDown
-        ? badge("unreachable", "bad")
-        : h("span.muted", format.count(sum(region.nodes.map((node) => node.leases)), "lease"),
-          within !== undefined && ` · ${format.seconds(within)} within`)),
+      h("h3", swatch(region.color), region.label),
+      region.isDown ? badge("unreachable", "bad") : h("span.muted", format.count(sum(region.nodes.map((node) => node.leases)), "lease"))),
     h("div.nodes", region.nodes.map((node) => nodeTile(node, replicasPerCell))),
-    h("ul.round-trips", others.map((other) => h("li", `To ${format.regionName(other.name)}`, h("b", linkLabel(region, other))))));
+    within !== undefined && h("small.muted", `Round trip between these nodes: ${format.seconds(within)}`),
+    h("ul.round-trips", others.map((other) => h("li", `To ${other.label}`, h("b", linkLabel(region, other))))));
 }
 
 function nodeTile(node, replicasPerCell) {

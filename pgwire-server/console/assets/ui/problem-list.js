@@ -13,7 +13,7 @@ export function problemList({ problems, skipped, isLoading }, { showsRunbook }) 
       h("h3", title),
       details.map((detail) => h("p.muted", sentence(detail))),
       h("p", h("b", "What to do: "), withCode(action)),
-      showsRunbook && h("small.muted", "Runbook: ", h("code", `docs/operations/runbook.md#${alert.toLowerCase()}`)));
+      showsRunbook && alert && h("small.muted", "Runbook: ", h("code", `docs/operations/runbook.md#${alert.toLowerCase()}`)));
 
   return h("div.problems",
     problems.length > 0 ? problems.map(item) : empty(isLoading ? "Checking…" : "No problems found."),

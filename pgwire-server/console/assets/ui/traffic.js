@@ -20,8 +20,8 @@ const ERROR_NAMES = {
 export function trafficCharts(history, regions) {
   const draw = (title, description, options) => panel(title, description, chart(history, { title, ...options }));
   // Lost regions go on top, so that the layers below keep their shape.
-  const throughput = regions.toSorted((a, b) => a.isDown - b.isDown).map(({ name, color }) =>
-    ({ label: format.regionName(name), color, value: (point) => point.statements[name] }));
+  const throughput = regions.toSorted((a, b) => a.isDown - b.isDown).map(({ name, label, color }) =>
+    ({ label, color, value: (point) => point.statements[name] }));
   const latency = ["p50", "p95", "p99"].map((label, index) => ({ label, color: 5 - index, value: (point) => point[label] }));
 
   return [

@@ -2,7 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
-import { mean } from "../lib/values.js";
+import { meanVital, vital } from "../model/vitals.js";
 import { byteAxis } from "./axes.js";
 import { chart } from "./chart.js";
 import { panel } from "./widgets.js";
@@ -19,7 +19,7 @@ const CHARTS = [
   ["cpu", "CPU", "Cores in use", NUMBER],
   ["scheduler_delay", "CPU wait", "Delay of a task that is ready", SECONDS],
   ["memory", "Memory", "Resident", BYTES],
-  ["sync_latency", "Disk sync", "Mean time; commits wait for it", SECONDS],
+  ["sync_latency", "Disk sync", "Mean time to flush the Raft log", SECONDS],
   ["disk_reads", "Disk reads", "Per second", BYTES],
   ["disk_writes", "Disk writes", "Per second", BYTES],
   ["statements", "Statements", "Per second, of its clients", NUMBER],
@@ -32,12 +32,6 @@ const CHARTS = [
   ["level0_runs", "Level 0", "Runs awaiting their first compaction", NUMBER],
   ["pending_compaction", "Compaction backlog", "RocksDB only", BYTES],
 ];
-
-/** Reads one figure of one node from a point of a `vitals` history. */
-export const vital = ({ names }, name, nodeId) => (point) => point.nodes[nodeId]?.[names.indexOf(name)];
-
-/** Its mean over the whole history. */
-export const meanVital = (history, name, nodeId) => mean(history.points.map(vital(history, name, nodeId)));
 
 export function vitalCharts(history, nodes) {
   const draw = ([name, title, description, options]) => {

@@ -2,6 +2,7 @@
 
 import { h, svg } from "../lib/dom.js";
 import * as format from "../lib/format.js";
+import { OPERATIONS } from "../model/operations.js";
 import { KINDS } from "../model/trace.js";
 import { colorClass } from "./chart.js";
 import { nodeLink } from "./links.js";
@@ -35,7 +36,7 @@ export function waterfall(spans) {
 }
 
 const operationName = ({ ancestors, kind, operation }) =>
-  [ancestors.map(() => h("span.indent")), kind.isWait ? h("b.wait", operation) : operation];
+  [ancestors.map(() => h("span.indent")), h(kind.isWait ? "b.wait" : "span", { title: OPERATIONS[operation] }, operation)];
 
 function spanBar(span, axisEnd) {
   // The clock of another node can place a span slightly before the statement's start.

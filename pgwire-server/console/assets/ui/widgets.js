@@ -19,6 +19,10 @@ export const panel = (title, aside, ...content) =>
 export const facts = (values) =>
   h("dl.facts", Object.entries(values).map(([label, value]) => h("div", h("dt", label), h("dd", value))));
 
+/** Explanations, from `[term, text]` pairs. */
+export const glossary = (entries) =>
+  entries.length > 0 && h("dl.glossary.padded", entries.map(([term, text]) => [h("dt", term), h("dd", text)]));
+
 /** A value with a bar for its share of the largest. */
 export const bar = (text, value, max) => h("span.bar", text, h("progress", { value: value ?? 0, max: max || 1 }));
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import psycopg
 from playwright.sync_api import Locator, expect
-from support import BINARY, TIMEOUT_SECONDS, Node, chromium, new_page
+from support import BINARY, REPOSITORY, TIMEOUT_SECONDS, Node, chromium, new_page
 
 MARKUP = "<u>x</u>&amp;"
 PAGES = [
@@ -137,6 +137,9 @@ class ConsoleTest(unittest.TestCase):
 
         waiting = self.pool.submit(waiter.execute, "DELETE FROM t")
         self.shows_markup_as_text(self.panel("Lock waits"))
+        blocked = self.panel("Open sessions").get_by_role("row").filter(has_text="DELETE FROM t")
+        expect(blocked).to_contain_text("waiting for a lock")
+        expect(self.panel("Open sessions").get_by_role("button", name="Statement age")).to_be_visible()
         self.confirm(self.panel("Lock waits"), "Cancel query")
         self.assertIsInstance(waiting.exception(TIMEOUT_SECONDS), psycopg.errors.QueryCanceled)
 
@@ -146,7 +149,7 @@ class ConsoleTest(unittest.TestCase):
 
     def test_planted_bottlenecks_are_shown(self) -> None:
         first = self.start("start-single-node", "--insecure")
-        holder, waiter, reader = (self.connect(first) for _ in range(3))
+        holder, waiter, reader, standby = (self.connect(first) for _ in range(4))
         second = self.start("start", "--insecure", "--fault-hooks", f"--join={first.rpc}")
         self.connect(second)
         self.connect(self.start("start", "--insecure", f"--join={first.rpc}"))
@@ -162,6 +165,8 @@ class ConsoleTest(unittest.TestCase):
                 reader.execute("SELECT balance FROM accounts WHERE id = %s", [random.choice([77, random.randint(2, 1000)])])
 
         self.pool.submit(read)
+        holder.execute("SELECT pg_advisory_lock(7)")
+        standing_by = self.pool.submit(standby.execute, "SELECT pg_advisory_lock(7)")
         holder.execute("BEGIN; SELECT FROM accounts WHERE id = 1 FOR UPDATE")
         waiting = self.pool.submit(waiter.execute, "UPDATE accounts SET balance = 1 WHERE id = 1")
 
@@ -169,6 +174,19 @@ class ConsoleTest(unittest.TestCase):
         expect(self.panel("Nodes").get_by_role("row").filter(has_text="Node 2")).to_contain_text("slow disk")
         expect(self.panel("Hot keys")).to_contain_text("/Table/accounts/accounts_pkey/77")
         expect(self.panel("Lock waits")).to_contain_text("idle in transaction")
+        expect(self.panel("Conflicting transactions")).to_contain_text("only after it ends")
+
+        for title, panel in {"Overview": "Problems", "Problems": "Current problems"}.items():
+            self.visit(title)
+            expect(self.panel(panel)).to_contain_text(re.compile(r"Disk syncs are slow.*Node 2: \d+ ms per sync"))
+            expect(self.panel(panel)).to_contain_text(f"PID {waiter.info.backend_pid} has waited")
+            expect(self.panel(panel)).to_contain_text(f"blocked by PID {holder.info.backend_pid} (idle in transaction)")
+        self.assertNotIn(f"PID {standby.info.backend_pid}", self.panel("Current problems").inner_text())
+        holder.execute("SELECT pg_advisory_unlock(7)")
+        standing_by.result(TIMEOUT_SECONDS)
+
+        self.visit("Bottlenecks")
+        expect(self.panel("Lock waits").get_by_role("button", name="End session")).to_have_count(1)
         self.confirm(self.panel("Lock waits"), "End session")
         waiting.result(TIMEOUT_SECONDS)
         expect(self.panel("Conflicting transactions")).to_contain_text("UPDATE accounts SET balance = $1")
@@ -180,10 +198,51 @@ class ConsoleTest(unittest.TestCase):
         expect(self.panel("Hot ranges").get_by_role("link", name="accounts").first).to_be_visible()
 
         self.visit("Overview")
+        expect(self.panel("Problems")).not_to_contain_text("blocked by")
+        expect(self.panel("Throughput")).to_contain_text("All nodes")
+        expect(self.panel("Cluster map")).to_contain_text("Round trip between these nodes")
         self.panel("Cluster map").get_by_role("link", name="Node 2").click()
+        expect(self.page.locator(".heading")).to_contain_text("slow disk")
+        expect(self.panel("Problems")).to_contain_text("Disk syncs are slow")
         expect(self.panel("Disk sync").locator("path.line").first).to_be_attached()
         second.kill()
         expect(self.panel("Event log")).to_contain_text("live → no heartbeat")
+
+    def test_commit_wait_is_attributed_to_the_clock(self) -> None:
+        node = self.start("start-single-node", "--insecure", "--clock-error=250ms")
+        sql = self.connect(node)
+        sql.execute("CREATE TABLE t (id int)")
+        sql.execute("SET statement_trace.enabled = on")
+        is_done = threading.Event()
+        self.addCleanup(is_done.set)
+
+        def write() -> None:
+            while not is_done.wait(0.1):
+                sql.execute("INSERT INTO t VALUES (1)")
+
+        self.pool.submit(write)
+        self.page.goto(f"http://{node.http}/#/bottlenecks")
+        row = self.panel("Nodes").get_by_role("row").filter(has_text="Node 1")
+        expect(row).to_contain_text(re.compile(r"high clock error.*250 ms[1-5]\d\d ms"))
+        expect(self.panel("Nodes")).to_contain_text("about twice the clock error")
+
+        row.get_by_role("link").click()
+        expect(self.page.locator(".heading")).to_contain_text("high clock error")
+        expect(self.panel("Problems")).to_contain_text("commits wait up to 500 ms")
+
+        is_done.set()
+        self.visit("Traces")
+        self.panel("Recent traces").get_by_role("link", name="INSERT").first.click()
+        waterfall = self.panel("Waterfall")
+        expect(waterfall).to_contain_text("A read waits too")
+
+        # Each operation in the manual has an explanation, and each row shows its own.
+        spans = (REPOSITORY / "docs/operations/tracing.md").read_text().partition("## Spans")[2]
+        documented = re.findall(r"`(.+?)`", "".join(re.findall(r"^\|(.+?)\|", spans, re.MULTILINE)))
+        explained = self.page.evaluate("import('./console/model/operations.js').then((module) => module.OPERATIONS)")
+        self.assertEqual(set(explained), {"statement", *documented})
+        for name in waterfall.locator("tbody td:first-child > :last-child").all():
+            self.assertEqual(name.get_attribute("title"), explained[name.inner_text()])
 
     def test_a_trace_shows_a_lock_wait(self) -> None:
         node = self.start("start-single-node", "--insecure")
