@@ -135,6 +135,18 @@ async fn settings_and_privileges_select_the_traces() -> Result<()> {
         column(&admin, "SHOW TRACES", "statement").await?[..3],
         ["COMMIT", "DELETE FROM t WHERE n = $1", "SELECT $1 / $2"]
     );
+
+    admin.batch_execute("SET statement_trace.enabled = on; ALTER ROLE ann SET app.tenant=acme").await?;
+    assert_eq!(column(&admin, "SHOW TRACES", "statement").await?[0], "ALTER ROLE ann SET ...");
+
+    // DDL waits for a reader, and its failure is still the latest trace after the rollback.
+    admin.batch_execute("GRANT SELECT ON t TO ann").await?;
+    ann.batch_execute("BEGIN; SELECT FROM t LIMIT 1").await?;
+    assert!(admin.batch_execute("BEGIN; SET LOCAL lock_timeout = 300; TRUNCATE t").await.is_err());
+    admin.batch_execute("ROLLBACK").await?;
+    let trace = spans(&admin, "SHOW TRACE").await?;
+    assert!(trace.iter().any(|span| span.operation == "table lock wait" && span.details == "table=t"), "{trace:#?}");
+    ann.batch_execute("COMMIT").await?;
     node.stop().await
 }
 

@@ -17,6 +17,7 @@ const COPY_STEP: Duration = Duration::from_millis(10);
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Takes the client's data to its end; returns the command tag.
     pub(super) async fn copy_in(&mut self, mut copy: CopyIn, cancel: &CancelToken) -> Result<String, Failure> {
+        let _span = traces::span!("receive rows");
         let binary = copy.format == CopyFormat::Binary;
         self.send_notices();
         self.framed.send(&CopyInResponse::new(binary.into(), copy.columns as i16, vec![binary.into(); copy.columns]));
@@ -71,6 +72,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         mut data: CopyStream,
         cancel: &CancelToken,
     ) -> Result<String, Failure> {
+        let _span = traces::span!("send rows");
         self.send_notices();
         let binary = data.format == CopyFormat::Binary;
         self.framed.send(&CopyOutResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));

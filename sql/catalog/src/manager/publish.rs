@@ -19,6 +19,7 @@ use futures::future::{BoxFuture, Either, Shared, join_all, select};
 use shortcuts::Shortcut;
 use sql_error::{RetryScope, SqlError, code};
 use tokio::time::{Instant, sleep, timeout};
+use traces::Instrument;
 use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
 
 use super::{CatalogManager, PinId};
@@ -251,7 +252,9 @@ impl CatalogManager {
     ) -> Result<(), SqlError> {
         let wanted = request.wanted.clone();
         let read_entries = || Box::pin(prepared::all_entries(&self.database));
-        let waited = Box::pin(self.wait_for_nodes(request, own_pin, lock_timeout));
+        let _span = traces::span!("table lock wait", table_id = wanted.first().map(|(table, _)| *table));
+        // Its repeated questions to the nodes would hide what it waits for.
+        let waited = Box::pin(self.wait_for_nodes(request, own_pin, lock_timeout)).instrument(traces::suspended());
 
         // Reading them early saves a round trip in clusters that prepare no transactions.
         let (are_outdated, mut entries) = futures::future::try_join(waited, read_entries()).await?;

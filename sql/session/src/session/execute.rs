@@ -149,6 +149,7 @@ impl Session {
         prepared: &Arc<Prepared>,
         options: &ExecuteOptions,
     ) -> Result<(), SqlError> {
+        let _span = traces::span!("job wait");
         let (node, mut deadline) = (self.shared.schema_node(), self.deadline(options));
         let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
         self.has_committed_writes = result.is_ok();

@@ -62,7 +62,8 @@ fn start(session: &mut Session) -> Span {
         let min_duration = Duration::from_millis(settings.integer("statement_trace.min_duration").unwrap_or(0) as u64);
         let rate = settings.changed("statement_trace.sample_rate");
         let is_sampled = rate.and_then(|rate| rate.parse().ok()).is_none_or(|rate| session.shared.random.chance(rate));
-        let trace = is_sampled.then(|| Trace::start(session.shared.database.gateway()));
+        // The rollback of a failed transaction would replace the trace that explains the failure.
+        let trace = (is_sampled && !session.open.failed).then(|| Trace::start(session.shared.database.gateway()));
         Box::new(RunningTrace { trace, statement: None, min_duration })
     });
     running.trace.as_ref().map_or_else(Span::none, Trace::span)
@@ -97,7 +98,7 @@ fn finish(session: &mut Session, running: RunningTrace, error_code: Option<&str>
         database: session.settings.base().database.to_string(),
         started_micros: session.now_micros().unwrap_or(0).saturating_sub_unsigned(duration_micros),
         duration_micros,
-        statement: statement.as_ref().map(|statement| without_constants(&statement.sql, TEXT_BYTES_MAX)),
+        statement: statement.as_ref().map(without_values),
         error_code: error_code.map(str::to_owned),
     };
     let trace = Arc::new(StatementTrace { summary, spans });
@@ -113,6 +114,21 @@ fn is_left_out(statement: &Statement) -> bool {
             | StatementKind::Set { .. }
             | StatementKind::Sql(sqlparser::ast::Statement::Reset(_))
     )
+}
+
+/// In `ALTER ROLE … SET` and the like, a bare word can be a value. Such a statement is cut off at its SET.
+fn without_values(statement: &Statement) -> String {
+    let text = without_constants(&statement.sql, TEXT_BYTES_MAX);
+    let words = || text.split_inclusive(|character: char| !character.is_alphanumeric() && character != '_');
+    let is = |word: &str, keyword: &str| {
+        word.trim_end_matches(|end: char| !end.is_alphanumeric()).eq_ignore_ascii_case(keyword)
+    };
+    match words().position(|word| is(word, "set")) {
+        Some(set) if words().take(set).any(|word| is(word, "alter") || is(word, "create")) => {
+            String::from_iter(words().take(set + 1)) + "..."
+        }
+        _ => text,
+    }
 }
 
 /// The layers below SQL know a table only by its ID.

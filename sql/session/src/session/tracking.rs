@@ -202,6 +202,10 @@ pub(super) fn sample_plan(session: &mut Session, planned: &Planned, statement: &
 
 /// An attempt at a statement has failed, and the server tries again.
 pub(super) fn statement_retried(session: &mut Session, error: &SqlError) {
+    if error.retry == sql_error::RetryScope::Statement {
+        // It neither rolls back nor pauses, but the trace should say why there is another attempt.
+        drop(traces::span!("retry", error_code = error.code));
+    }
     count_deadlock(session, error);
     conflict_counts::count_retried(session, error);
     if let Some(statement) = &mut session.tracker.statement {
