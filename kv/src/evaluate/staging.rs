@@ -104,8 +104,6 @@ impl Evaluation<'_> {
                 let record = StoredRecord {
                     status: if may_commit { TxnStatus::Staging } else { TxnStatus::Pending } as i32,
                     withdrawn: !may_commit,
-                    // Readers wait while the coordinator refreshes. Each push would cost it another attempt.
-                    committing: !may_commit,
                     ..self.pending_record(txn, end)
                 };
                 self.put_record(&txn.anchor, txn.id, &record);

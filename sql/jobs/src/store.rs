@@ -184,6 +184,12 @@ pub(crate) async fn replace(
     Ok(transaction.replace(key(ACTIVE, record.id), encode(record)?, read_at).await?)
 }
 
+/// Reads a job's payload. The commit does not verify it, because it changes only together with the record.
+pub(crate) async fn read_payload(transaction: &Transaction, id: JobId) -> Result<Option<Bytes>, SqlError> {
+    let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
+    Ok(transaction.get_within(&[key(PAYLOAD, id)], options, usize::MAX).await?.pop().flatten())
+}
+
 async fn read_with(transaction: &Transaction, id: JobId, options: GetOptions) -> Result<JobRecord, SqlError> {
     let keys = [key(ACTIVE, id), key(FINISHED, id)];
     let values = transaction.get_within(&keys, options, usize::MAX).await?;

@@ -109,7 +109,7 @@ impl Worker {
     /// Carries out a pending request, and takes the next epoch if the job is to run here.
     async fn claim(&self, id: JobId) -> Result<Option<(Job, Arc<dyn JobKind>)>, SqlError> {
         store::transact(&self.database, |transaction| async move {
-            let mut record = store::read(&transaction, id, LockStrength::Exclusive).await?;
+            let (mut record, read_at) = store::lock_for_replace(&transaction, id).await?;
             let now_ns = self.database.now()?.wall_ns;
             let Some(kind) = self.kind_of(&record).filter(|_| self.is_responsible(&record, now_ns)) else {
                 return Ok(None);
@@ -123,13 +123,13 @@ impl Worker {
             }
             if record.status == JobStatus::Paused || self.is_draining() {
                 record.node = None;
-                return store::write(&transaction, &mut record).await.map(|()| None);
+                return store::replace(&transaction, &mut record, read_at).await.map(|()| None);
             }
 
             record.node = Some(self.database.gateway());
             record.epoch += 1;
             record.started_ns.get_or_insert(transaction.read_timestamp().wall_ns);
-            store::write(&transaction, &mut record).await?;
+            store::replace(&transaction, &mut record, read_at).await?;
 
             Ok(Some((self.job_of(&transaction, record).await?, kind)))
         })
@@ -148,7 +148,7 @@ impl Worker {
     }
 
     async fn job_of(&self, transaction: &Transaction, record: JobRecord) -> Result<Job, SqlError> {
-        let payload = transaction.get(store::key(store::PAYLOAD, record.id), LockStrength::None).await?;
+        let payload = store::read_payload(transaction, record.id).await?;
         Ok(Job {
             database: self.database.clone(),
             cluster: self.cluster.clone(),
