@@ -190,5 +190,5 @@ fn is_automatic(table: &Table) -> bool {
 fn changes_until_due(table: &Table, rows: u64) -> u64 {
     let threshold = table.numeric_option("autovacuum_analyze_threshold").unwrap_or(ANALYZE_THRESHOLD);
     let factor = table.numeric_option("autovacuum_analyze_scale_factor").unwrap_or(ANALYZE_SCALE_FACTOR);
-    (threshold + factor * rows as f64) as u64
+    ((threshold + factor * rows as f64) as u64).max(1)
 }
