@@ -307,6 +307,9 @@ impl Sender for Router {
             // A key would tell the coordinator that no part of the commit was sent.
             detail.key.clear();
         }
+        if let Err(KvError::NotOnePhase(detail)) = &mut result {
+            detail.other = state.range().and(batch.header.txn.as_ref()).map(|txn| txn.id);
+        }
         result
     }
 }

@@ -74,7 +74,7 @@ shortcuts! {
     SpaceReclamation = "space-reclamation",
     /// A scan seeks with an iterator that an earlier scan of the same index has left.
     ReusedIterators = "reused-iterators",
-    /// In a large cluster, heartbeats, advisory locks, sequences and notifications are in separate ranges.
+    /// In a large cluster, heartbeats have a range apart from SQL's system data.
     SystemRanges = "system-ranges",
 
     // Periodic messages

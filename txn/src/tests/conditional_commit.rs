@@ -96,7 +96,8 @@ fn an_insert_commits_if_the_key_is_free_after_the_refusal() {
 #[test]
 fn an_insert_is_no_duplicate_of_its_own_copy() {
     at_each_level(async |cluster| {
-        for (key, error) in [("a", key_exists()), ("b", lost())] {
+        let split = error_detail::Ended { message: "split since".into(), other: Some(Default::default()) };
+        for (key, error) in [("a", key_exists()), ("b", lost()), ("c", KvError::NotOnePhase(split))] {
             cluster.fail_commit(error, true);
             cluster.insert(&[key]).commit().await.expect("the copy has committed");
             assert!(cluster.exists(key).await);

@@ -68,7 +68,8 @@ pub enum KvError {
     #[error("the timestamp lies below the garbage collection threshold {}", .0.actual)]
     #[prost(message, tag = "13")]
     BelowGcThreshold(error_detail::Conflict),
-    /// The batch asked for one phase, and cannot have it: it spans ranges, or intents exist.
+    /// The batch asked for one phase, and cannot have it: it spans ranges, or intents exist. The router names the batch's
+    /// transaction in `other` if a copy of the batch has left it.
     #[error("the batch cannot commit in one phase")]
     #[prost(message, tag = "14")]
     NotOnePhase(error_detail::Ended),

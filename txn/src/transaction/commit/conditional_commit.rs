@@ -19,7 +19,7 @@
 
 use std::time::Duration;
 
-use kv_types::api::KvError;
+use kv_types::api::{KvError, error_detail};
 use shortcuts::Shortcut;
 
 use super::{Committed, OnePhase, Phase, Transaction};
@@ -98,6 +98,6 @@ pub(super) fn is_failed_condition(error: &KvError) -> bool {
             | KvError::LockUnavailable(_)
             | KvError::Overwritten(_)
             | KvError::BelowGcThreshold(_)
-            | KvError::NotOnePhase(_)
+            | KvError::NotOnePhase(error_detail::Ended { other: Some(_), .. })
     )
 }
