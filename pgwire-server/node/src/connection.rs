@@ -246,7 +246,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match message {
             // The rest of a failed COPY gets no answer, which would end the trace.
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => return traces::Span::none(),
-            Frontend::Parse(_) | Frontend::Query(_) => self.session.end_trace(None),
+            // A trace without a statement has the work of a pipeline that this one begins.
+            Frontend::Parse(_) | Frontend::Query(_) if self.session.is_tracing_statement() => {
+                self.session.end_trace(None)
+            }
             _ => {}
         }
         self.session.trace_span()

@@ -46,6 +46,11 @@ impl Session {
         }
     }
 
+    /// Whether a trace is running, and has been given its statement.
+    pub fn is_tracing_statement(&self) -> bool {
+        self.tracer.running.as_ref().is_some_and(|running| running.statement.is_some())
+    }
+
     /// Ends the current trace, if there is one, with the SQLSTATE of a failed statement.
     #[inline]
     pub fn end_trace(&mut self, error_code: Option<&str>) {
@@ -112,6 +117,7 @@ fn is_left_out(statement: &Statement) -> bool {
         **statement.kind,
         StatementKind::Sessions(SessionsStatement::ShowTraces | SessionsStatement::ShowTrace(_))
             | StatementKind::Set { .. }
+            | StatementKind::SetClusterSetting { .. }
             | StatementKind::Sql(sqlparser::ast::Statement::Reset(_))
     )
 }
