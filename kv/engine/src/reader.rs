@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{EngineError, Landmarks, SpanSizes};
 
-/// A consistent view of an [`Engine`].
+/// A consistent view of an [`Engine`](crate::Engine).
 pub trait Reader: Send + Sync {
     /// The value of a key.
     ///

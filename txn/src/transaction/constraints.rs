@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | A unique key is free | a [claim] on it, and on the row that has it | that nobody has written the key |
 //! | A parent exists | a key share lock on the [parent]'s row | that nobody has deleted the row or its entry |
-//! | A removed key has no children | the exclusive lock on its row | that the [search] would still find none |
+//! | A removed key has no children | the exclusive lock on its row | that the search would still find none |
 //! | No row conflicts with a new one | an [announcement] | the same |
 
 mod announcement;

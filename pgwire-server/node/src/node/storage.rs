@@ -9,7 +9,7 @@
 //!   <data>/encryption   in an encrypted store: the ID of its key
 //! ```
 //!
-//! [`security_history`] adds a marker file, and a [conversion](convert) its work directories.
+//! [`security_history`] adds a marker file, and a [conversion](mod@convert) its work directories.
 
 mod convert;
 mod deferred;

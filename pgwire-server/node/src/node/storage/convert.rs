@@ -4,7 +4,7 @@
 //!   check the version and the free space ─▶ copy ─▶ sync, reopen, compare every entry ─▶ switch ─▶ delete the old store
 //! ```
 //!
-//! The old store stays whole until the [switch](super::switch). The log keeps its positions, which other nodes remember.
+//! The old store stays whole until the [switch]. The log keeps its positions, which other nodes remember.
 
 mod chunk;
 
