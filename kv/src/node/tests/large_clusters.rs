@@ -32,8 +32,7 @@ async fn settled(seed: u64, nodes: u64) -> Cluster {
 
 #[test]
 fn a_node_of_a_larger_cluster_causes_no_more_idle_traffic() {
-    // Both sizes have separate system ranges.
-    let [small, large] = [10, 24].map(|nodes| simulate(1, async { bytes_per_node(&settled(1, nodes).await).await }));
+    let [small, large] = [8, 24].map(|nodes| simulate(1, async { bytes_per_node(&settled(1, nodes).await).await }));
     assert_eq!(large < small * 5 / 4, Shortcut::LivenessSummaries.is_enabled(), "{small} and {large} bytes a second");
 }
 
