@@ -4,10 +4,8 @@
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{
-    BuiltIn, CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, Privileges, RoleDescriptor, SUPERUSER_OID,
-};
-use sql_context::settings::{Settings, names_user, shown_name};
+use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
+use sql_context::settings::shown_name;
 use sql_error::{SqlError, code};
 use sql_parser::{GrantClauses, RoleOption, SettingChange};
 use sql_types::{Datum, PgType, parse_text};
@@ -18,7 +16,7 @@ use crate::host::OwnedWork;
 use crate::ownership::{objects_in, role_of};
 use crate::password::Verifier;
 use crate::schema::{database_named, database_to_change};
-use crate::setting_value::{dotted_name, parse_connection_limit, setting_value};
+use crate::setting_value::{change_settings, dotted_name, parse_connection_limit};
 
 const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
 
@@ -324,43 +322,6 @@ pub(crate) async fn configure_all_roles(
     };
     change_settings(ddl, &mut holder.settings_of_all, change)?;
     ddl.put_descriptor(Descriptor::Role(holder)).await.and(done("ALTER ROLE"))
-}
-
-/// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.
-pub(crate) fn change_settings(
-    ddl: &Ddl<'_>,
-    kept: &mut Vec<(String, String)>,
-    change: &SettingChange,
-) -> Result<(), SqlError> {
-    let (catalog, session) = (ddl.catalog(), ddl.host.settings());
-    let (name, value) = match change {
-        SettingChange::Reset(None) => {
-            kept.retain(|(name, _)| !names_user(name) && catalog.check_setting(session, name, "").is_err());
-            return Ok(());
-        }
-        SettingChange::Reset(Some(name)) => (shown_name(&dotted_name(name)), None),
-        SettingChange::Set(name, values) => {
-            (shown_name(&dotted_name(name)), Some(setting_value(&dotted_name(name), values)?))
-        }
-        SettingChange::FromCurrent(name) => {
-            (shown_name(&dotted_name(name)), Some(ddl.host.show_setting(&dotted_name(name))?.to_owned()))
-        }
-    };
-    if name == "session_authorization" {
-        return Err(SqlError::unsupported("keeping a value for session_authorization"));
-    }
-    match catalog.check_setting(session, &name, value.as_deref().unwrap_or("none")) {
-        // Each session that starts with this role must be a member of it.
-        Err(error) if name == "role" && error.code == code::INSUFFICIENT_PRIVILEGE => {}
-        checked => _ = checked?,
-    }
-    if name.contains('.') && sql_context::settings::definition(&name).is_none() {
-        catalog.require_on_built_in(&ddl.strict_roles(), &BuiltIn::parameter(&name), Privileges::SET)?;
-    }
-    value.iter().filter(|_| !names_user(&name)).try_for_each(|value| Settings::default().put(&name, value))?;
-    let at = kept.iter().position(|(own, _)| *own == name).map_or(kept.len()..kept.len(), |at| at..at + 1);
-    kept.splice(at, value.map(|value| (name, value)));
-    Ok(())
 }
 
 fn check_role_name(name: &str) -> Result<(), SqlError> {

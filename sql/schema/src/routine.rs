@@ -29,8 +29,8 @@ use crate::definitions::{functions, resolve_expression};
 use crate::dependents::drop_descriptors;
 use crate::names::place;
 use crate::ownership::{is_role, new_owner, put_with_owner, require_to_drop};
-use crate::role::change_settings;
 use crate::schema::{schema_named, stays_in_schema};
+use crate::setting_value::change_settings;
 use crate::temporary::place_object;
 
 /// As in PostgreSQL.

@@ -1,10 +1,14 @@
 //! The names and values of settings, as SET and the SET clauses of DDL write them.
 
 use sql_bind::normalize;
+use sql_catalog::{BuiltIn, Privileges};
 use sql_context::names::{is_name_list, quote_identifier};
-use sql_context::settings::{definition, names_user};
+use sql_context::settings::{Settings, definition, names_user, shown_name};
 use sql_error::{SqlError, code};
+use sql_parser::SettingChange;
 use sqlparser::ast::{self, Expr};
+
+use crate::context::Ddl;
 
 /// The normalized name, with its parts joined by dots.
 pub fn dotted_name(name: &ast::ObjectName) -> String {
@@ -44,4 +48,41 @@ pub(crate) fn parse_connection_limit(text: &str) -> Result<Option<u32>, SqlError
 pub(crate) fn applies_to_jobs(name: &str) -> bool {
     let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
     definition(name).map_or(name.contains('.'), |known| known.context == "user" && !limits_session)
+}
+
+/// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.
+pub(crate) fn change_settings(
+    ddl: &Ddl<'_>,
+    kept: &mut Vec<(String, String)>,
+    change: &SettingChange,
+) -> Result<(), SqlError> {
+    let (catalog, session) = (ddl.catalog(), ddl.host.settings());
+    let (name, value) = match change {
+        SettingChange::Reset(None) => {
+            kept.retain(|(name, _)| !names_user(name) && catalog.check_setting(session, name, "").is_err());
+            return Ok(());
+        }
+        SettingChange::Reset(Some(name)) => (shown_name(&dotted_name(name)), None),
+        SettingChange::Set(name, values) => {
+            (shown_name(&dotted_name(name)), Some(setting_value(&dotted_name(name), values)?))
+        }
+        SettingChange::FromCurrent(name) => {
+            (shown_name(&dotted_name(name)), Some(ddl.host.show_setting(&dotted_name(name))?.to_owned()))
+        }
+    };
+    if name == "session_authorization" {
+        return Err(SqlError::unsupported("keeping a value for session_authorization"));
+    }
+    match catalog.check_setting(session, &name, value.as_deref().unwrap_or("none")) {
+        // Each session that starts with this role must be a member of it.
+        Err(error) if name == "role" && error.code == code::INSUFFICIENT_PRIVILEGE => {}
+        checked => _ = checked?,
+    }
+    if name.contains('.') && sql_context::settings::definition(&name).is_none() {
+        catalog.require_on_built_in(&ddl.strict_roles(), &BuiltIn::parameter(&name), Privileges::SET)?;
+    }
+    value.iter().filter(|_| !names_user(&name)).try_for_each(|value| Settings::default().put(&name, value))?;
+    let at = kept.iter().position(|(own, _)| *own == name).map_or(kept.len()..kept.len(), |at| at..at + 1);
+    kept.splice(at, value.map(|value| (name, value)));
+    Ok(())
 }
