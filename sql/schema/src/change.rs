@@ -9,7 +9,16 @@
 
 mod blocking;
 mod expressions;
+pub(crate) mod job;
+pub(crate) mod plan;
+pub(crate) mod residency;
+pub(crate) mod row_constructors;
+pub(crate) mod row_type;
+pub(crate) mod scan;
+pub(crate) mod staging;
 mod submit;
+pub(crate) mod type_change;
+pub(crate) mod verify;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,10 +32,10 @@ use sql_storage::out_of_line::whole_bytes;
 use txn::{ReadKind, ScanRequest, TxnOptions};
 
 use self::expressions::Dependencies;
+use crate::change::plan::{ChangePlan, RowMapping};
 use crate::context::Ddl;
 use crate::definitions::functions;
 use crate::mutation::{self, Mutant};
-use crate::plan::{ChangePlan, RowMapping};
 use crate::state::DdlState;
 
 /// A table with this many bytes is large, however few its rows.
@@ -139,7 +148,7 @@ impl Change {
             tables.extend(after.ids_with_partitions(key.referenced_table));
         }
 
-        tables.extend(crate::row_type::newly_copied(Some(&plan.source), &plan.target));
+        tables.extend(crate::change::row_type::newly_copied(Some(&plan.source), &plan.target));
         tables.insert(self.source.id);
         tables.retain(|id| self.before.table(*id).is_some());
         tables

@@ -10,17 +10,17 @@ use sql_error::{SqlError, code};
 use sql_parser::CommentTarget;
 use sqlparser::ast::{ObjectName, ObjectType};
 
-use crate::alter::constraint_named;
+use crate::access::role::comment_on_role;
 use crate::context::{CommandTag, Ddl, done};
-use crate::extension::extension_to_change;
 use crate::names::resolve;
-use crate::role::comment_on_role;
-use crate::routine::routine_to_change;
-use crate::schema::{database_to_change, schema_to_change};
-use crate::sequence::sequence_to_change;
-use crate::statistics::statistics_to_change;
-use crate::trigger::part_to_change;
-use crate::user_type::comment_on_type;
+use crate::objects::extension::extension_to_change;
+use crate::objects::schema::{database_to_change, schema_to_change};
+use crate::routines::routine::routine_to_change;
+use crate::tables::alter::constraint_named;
+use crate::tables::sequence::sequence_to_change;
+use crate::tables::statistics::statistics_to_change;
+use crate::tables::trigger::part_to_change;
+use crate::types::user_type::comment_on_type;
 
 pub(crate) async fn comment(
     ddl: &mut Ddl<'_>,
@@ -55,7 +55,7 @@ pub(crate) async fn comment(
             ddl.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..routine })).await?;
         }
         CommentTarget::Cast(types) => {
-            let cast = crate::cast::cast_to_change(ddl, types).await?;
+            let cast = crate::routines::cast::cast_to_change(ddl, types).await?;
             ddl.put_descriptor(Descriptor::Routine(RoutineDescriptor { comment, ..cast })).await?;
         }
         // Dumps repeat the built-in comment.
@@ -75,7 +75,7 @@ pub(crate) async fn comment(
             comment_on_part(ddl, table.id, comment, |_| Ok(TablePart::Statistics(table.statistics[at].id))).await?;
         }
         CommentTarget::SchemaObject(class, name) => {
-            let mut object = crate::schema_object::object_to_change(ddl, *class, name).await?;
+            let mut object = crate::types::schema_object::object_to_change(ddl, *class, name).await?;
             object.comment = comment;
             ddl.put_descriptor(Descriptor::Object(object)).await?;
         }

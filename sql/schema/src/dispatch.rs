@@ -13,38 +13,40 @@ use sql_parser::{
 use sql_types::Datum;
 use sqlparser::ast;
 
-use crate::aggregate::create_aggregate;
-use crate::alter::alter_table;
-use crate::cast::{create_cast, drop_cast};
+use crate::access::grant::{alter_default_privileges, grant_privileges};
+use crate::access::policy::put_policy;
+use crate::access::role::{
+    alter_role, configure, configure_all_roles, create_role, drop_roles, grant_roles, rename_role,
+};
+use crate::access::schema_usage::require_schema_usage;
 use crate::comment::comment;
 use crate::context::{CommandTag, Ddl, done};
-use crate::create::{create_table, create_table_as};
-use crate::database::{alter_database, create_database, drop_database, rename_database, set_database_owner};
-use crate::drop::drop_named;
-use crate::drop_index::drop_indexes;
-use crate::extension::{
+use crate::databases::database::{alter_database, create_database, drop_database, rename_database, set_database_owner};
+use crate::descriptors::migration::Overlay;
+use crate::indexes::drop_index::drop_indexes;
+use crate::indexes::reindex;
+use crate::objects::drop::drop_named;
+use crate::objects::extension::{
     create_extension, drop_extensions, move_extension, script_search_path, uncommitted_objects, update_extension,
 };
-use crate::grant::{alter_default_privileges, grant_privileges};
-use crate::index::{create_index, rename_index};
-use crate::migration::Overlay;
-use crate::operator::{alter_operator, create_operator};
-use crate::ownership::{drop_owned, reassign_owned};
-use crate::partition_parts::{self, attach_index};
-use crate::policy::put_policy;
-use crate::region::database::alter_regions;
-use crate::reindex;
-use crate::reshape;
-use crate::role::{alter_role, configure, configure_all_roles, create_role, drop_roles, grant_roles, rename_role};
-use crate::routine::{alter_routine, create_routine, drop_routines};
-use crate::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
-use crate::schema_usage::require_schema_usage;
-use crate::sequence::{alter_sequence, create_sequence};
-use crate::statistics::run_statistics_statement;
-use crate::trigger::{create_trigger, drop_named_part, rename_part};
-use crate::truncate::truncate;
-use crate::user_type::run_type_statement;
-use crate::view::{create_materialized_view, create_view, refresh, refresh_concurrently};
+use crate::objects::ownership::{drop_owned, reassign_owned};
+use crate::objects::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
+use crate::placement::region::database::alter_regions;
+use crate::routines::aggregate::create_aggregate;
+use crate::routines::cast::{create_cast, drop_cast};
+use crate::routines::operator::{alter_operator, create_operator};
+use crate::routines::routine::{alter_routine, create_routine, drop_routines};
+use crate::tables::alter::alter_table;
+use crate::tables::create::{create_table, create_table_as};
+use crate::tables::index::{create_index, rename_index};
+use crate::tables::partition_parts::{self, attach_index};
+use crate::tables::sequence::{alter_sequence, create_sequence};
+use crate::tables::statistics::run_statistics_statement;
+use crate::tables::trigger::{create_trigger, drop_named_part, rename_part};
+use crate::tables::truncate::truncate;
+use crate::tables::view::{create_materialized_view, create_view, refresh, refresh_concurrently};
+use crate::types::reshape;
+use crate::types::user_type::run_type_statement;
 
 /// Executes `kind`, which is `statement` or an element of it. Returns the command tag.
 ///
@@ -56,7 +58,7 @@ pub async fn execute(
     kind: &StatementKind,
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
-    ddl.lock_mode = crate::lock_level::of_statement(kind);
+    ddl.lock_mode = crate::descriptors::lock_level::of_statement(kind);
 
     let overlay = Box::pin(Overlay::begin(ddl, kind)).await?;
     let tag = run_statement(ddl, statement, kind, params).await?;
@@ -77,7 +79,7 @@ async fn run_statement(
         StatementKind::Table(table) => Box::pin(run_table_statement(ddl, statement, table, params)).await,
         StatementKind::Type(user_type) => {
             let tag = Box::pin(run_type_statement(ddl, statement, user_type)).await?;
-            Box::pin(crate::alter::typed::follow_type(ddl, statement, user_type, &before)).await.and(Ok(tag))
+            Box::pin(crate::tables::alter::typed::follow_type(ddl, statement, user_type, &before)).await.and(Ok(tag))
         }
         StatementKind::CreateSchema { if_not_exists, name, owner, elements } => {
             if let Some(schema) = Box::pin(create_schema(ddl, name.as_ref(), owner.as_ref(), *if_not_exists)).await? {
@@ -92,7 +94,7 @@ async fn run_statement(
 
     Box::pin(partition_parts::follow(ddl, statement, kind, &before)).await?;
     Box::pin(reshape::update_users(ddl, &before)).await?;
-    Box::pin(crate::function_indexes::follow_changes(ddl, statement, &before)).await?;
+    Box::pin(crate::indexes::function_indexes::follow_changes(ddl, statement, &before)).await?;
     Ok(tag)
 }
 
@@ -210,11 +212,11 @@ async fn run_object_statement(
             rename_index(ddl, name, *if_exists, normalize(new)).await
         }
         ObjectStatement::SchemaObject(class, about) => {
-            Box::pin(crate::schema_object::run(ddl, statement, *class, about)).await
+            Box::pin(crate::types::schema_object::run(ddl, statement, *class, about)).await
         }
         ObjectStatement::RefreshCollationVersion(name) => {
-            crate::schema::database_to_change(ddl, name).await?;
-            crate::schema_object::report_outdated_indexes(ddl);
+            crate::objects::schema::database_to_change(ddl, name).await?;
+            crate::types::schema_object::report_outdated_indexes(ddl);
             done("ALTER DATABASE")
         }
         ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, about)).await,

@@ -12,10 +12,10 @@ use sql_execute::regional::first_duplicate;
 use sql_execute::{Actor, IndexLoad, Running};
 use sql_types::Datum;
 
+use crate::change::plan::ChangePlan;
+use crate::change::scan::{IndexedRows, Pages};
+use crate::change::verify::{duplicate_error, verify_exclusions, verify_rows};
 use crate::context::Ddl;
-use crate::plan::ChangePlan;
-use crate::scan::{IndexedRows, Pages};
-use crate::verify::{duplicate_error, verify_exclusions, verify_rows};
 
 /// REQUIRES: the transaction has written the plans' targets.
 pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), SqlError> {
@@ -36,7 +36,7 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), S
 }
 
 async fn change_rows(ddl: &mut Ddl<'_>, plan: &ChangePlan) -> Result<(), SqlError> {
-    Box::pin(crate::residency::place_new_indexes(ddl, plan.target.id, Some(&plan.source))).await?;
+    Box::pin(crate::change::residency::place_new_indexes(ddl, plan.target.id, Some(&plan.source))).await?;
 
     let table = &Arc::new(Table::new(plan.additions()));
     if plan.validates_rows() {

@@ -22,8 +22,8 @@ use sql_error::SqlError;
 use sql_functions::{FunctionContext, Resolved, Volatility};
 use sql_types::{Datum, PgType};
 
+use crate::change::plan::ChangePlan;
 use crate::definitions::text_search_objects;
-use crate::plan::ChangePlan;
 
 /// Stable functions that read only settings and the definitions of their arguments' types.
 const READ_SETTINGS: &[&str] = &[

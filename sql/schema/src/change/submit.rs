@@ -11,10 +11,10 @@ use sql_parser::Statement;
 
 use super::expressions::Dependencies;
 use super::{Change, Online};
+use crate::change::job::{Environment, JOB_KIND, ObjectChange, Payload};
+use crate::change::plan::ChangePlan;
 use crate::context::Ddl;
 use crate::host::SubmittedJob;
-use crate::job::{Environment, JOB_KIND, ObjectChange, Payload};
-use crate::plan::ChangePlan;
 use crate::setting_value::applies_to_jobs;
 use crate::state::DdlState;
 
@@ -38,7 +38,7 @@ pub(super) async fn submit(
     // A sequence numbers the rows in key order. A routine may wait for locks, which only the job's own node reports.
     payload.environment.is_parallel = dependencies.sequences.is_empty()
         && !dependencies.has_opaque_index
-        && ddl.node.cluster.require(crate::job::CHUNK_TASKS).is_ok();
+        && ddl.node.cluster.require(crate::change::job::CHUNK_TASKS).is_ok();
     ddl.state()?.writer = savepoint.writer.clone();
 
     // These locks wait for uncommitted changes. Later ones find the reservation.

@@ -1,0 +1,8 @@
+//! Roles, privileges and row security policies.
+
+pub(crate) mod grant;
+pub mod password;
+pub(crate) mod policy;
+pub(crate) mod role;
+pub(crate) mod role_limits;
+pub(crate) mod schema_usage;

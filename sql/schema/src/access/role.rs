@@ -1,0 +1,366 @@
+//! CREATE, ALTER and DROP ROLE, role membership, and default settings of roles and databases.
+//!
+//! Source: PostgreSQL 15 manual on these statements, also for who may use them.
+
+use kv_types::version::Feature;
+use sql_bind::normalize;
+use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
+use sql_context::settings::shown_name;
+use sql_error::{SqlError, code};
+use sql_parser::{GrantClauses, RoleOption, SettingChange};
+use sql_types::{Datum, PgType, parse_text};
+use sqlparser::ast::{Ident, Owner};
+
+use crate::access::password::Verifier;
+use crate::context::{CommandTag, Ddl, done};
+use crate::host::OwnedWork;
+use crate::objects::ownership::{objects_in, role_of};
+use crate::objects::schema::{database_named, database_to_change};
+use crate::setting_value::{change_settings, dotted_name, parse_connection_limit};
+
+const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
+
+/// The maximum number of dependent objects that an error of DROP ROLE lists.
+const LISTED_MAX: usize = 100;
+
+/// Whether the current role is a superuser or has the attribute. Attributes are not inherited.
+pub(crate) fn has_attribute(ddl: &Ddl<'_>, attribute: fn(&RoleDescriptor) -> bool) -> bool {
+    ddl.catalog().role(ddl.host.settings().user().id).is_some_and(|role| role.is_superuser || attribute(role))
+}
+
+/// Requires CREATEROLE, or SUPERUSER if the target role is a superuser.
+fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
+    if role.is_superuser {
+        ddl.roles().require_superuser(&format!("{verb} superusers"))?;
+    }
+    if has_attribute(ddl, |own| own.creates_roles) {
+        Ok(())
+    } else {
+        Err(SqlError::denied(format!("permission denied to {verb} role")))
+    }
+}
+
+/// Locks a role and returns a copy.
+async fn role_to_change(ddl: &mut Ddl<'_>, role: &Owner) -> Result<RoleDescriptor, SqlError> {
+    ddl.begin_ddl_of(CatalogPart::Databases).await?;
+    let role = RoleDescriptor::clone(&*role_of(ddl, role)?);
+    check_role_name(&role.name).map(|()| role)
+}
+
+fn check_name_is_new(ddl: &Ddl<'_>, name: &str) -> Result<(), SqlError> {
+    check_role_name(name)?;
+    match ddl.catalog().role_named(name) {
+        Ok(_) => Err(SqlError::new(code::DUPLICATE_OBJECT, format!("role \"{name}\" already exists"))),
+        Err(_) => Ok(()),
+    }
+}
+
+pub(crate) async fn create_role(
+    ddl: &mut Ddl<'_>,
+    name: String,
+    is_user: bool,
+    options: &[RoleOption],
+) -> Result<CommandTag, SqlError> {
+    let blank = RoleDescriptor { can_log_in: is_user, ..RoleDescriptor::new(0, &name) };
+    let mut role = with_options(ddl, &blank, options)?;
+    require_to_manage(ddl, &role, "create")?;
+    ddl.begin_ddl_of(CatalogPart::Databases).await?;
+    check_name_is_new(ddl, &name)?;
+    role.id = ddl.node.manager.allocate_id().await?;
+    ddl.put_descriptor(Descriptor::Role(role)).await?;
+    let own = [Owner::Ident(Ident::with_quote('"', name))];
+    for option in options {
+        let (roles, grantees, has_option) = match option {
+            RoleOption::InRoles(roles) => (&roles[..], own.to_vec(), false),
+            RoleOption::Members(members, is_admin) => (&own[..], members.clone(), *is_admin),
+            _ => continue,
+        };
+        grant_roles(ddl, roles, &GrantClauses { is_grant: true, grantees, has_option, grantor: None, cascade: false })
+            .await?;
+    }
+    done("CREATE ROLE")
+}
+
+pub(crate) async fn alter_role(
+    ddl: &mut Ddl<'_>,
+    role: &Owner,
+    options: &[RoleOption],
+) -> Result<CommandTag, SqlError> {
+    let old = role_to_change(ddl, role).await?;
+    let is_own_password = old.id == ddl.host.settings().user().id && matches!(options, [RoleOption::Password(_)]);
+    if !is_own_password {
+        require_to_manage(ddl, &old, "alter")?;
+    }
+    if old.replicates && !is_own_password {
+        ddl.roles().require_superuser("alter replication roles")?;
+    }
+    if options.iter().any(|option| matches!(option, RoleOption::InRoles(_) | RoleOption::Members(..))) {
+        return Err(SqlError::syntax("ALTER ROLE does not change memberships").hint("Use GRANT and REVOKE."));
+    }
+    for option in options {
+        if let RoleOption::Attribute(name @ ("superuser" | "replication" | "bypassrls"), _) = option {
+            ddl.strict_roles().require_superuser(&format!("change the {name} attribute"))?;
+        }
+    }
+    let new = with_options(ddl, &old, options)?;
+    if new.id == SUPERUSER_OID && !new.is_superuser {
+        return Err(SqlError::denied("permission denied to alter role")
+            .detail("The bootstrap user must have the SUPERUSER attribute."));
+    }
+    ddl.put_descriptor(Descriptor::Role(new)).await.and(done("ALTER ROLE"))
+}
+
+/// Applies options to a role.
+fn with_options(ddl: &mut Ddl<'_>, old: &RoleDescriptor, options: &[RoleOption]) -> Result<RoleDescriptor, SqlError> {
+    let mut role = old.clone();
+    for (at, option) in options.iter().enumerate() {
+        if options[..at].iter().any(|earlier| are_alike(earlier, option)) {
+            return Err(SqlError::syntax("conflicting or redundant options"));
+        }
+        match option {
+            RoleOption::Attribute(name, is_on) => *attribute(&mut role, name) = *is_on,
+            RoleOption::ConnectionLimit(limit) => role.connection_limit = parse_connection_limit(limit)?,
+            RoleOption::Password(Some(password)) if password.is_empty() => {
+                ddl.notice("empty string is not a valid password, clearing password");
+                role.password = None;
+            }
+            RoleOption::Password(password) => role.password = password.as_deref().map(verifier_of).transpose()?,
+            RoleOption::ValidUntil(time) => {
+                let until = parse_text(time, PgType::TimestampTz, -1, &ddl.view().types)?;
+                role.valid_until = if let Datum::TimestampTz(micros) = until { Some(micros) } else { None };
+            }
+            RoleOption::InRoles(_) | RoleOption::Members(..) => {}
+        }
+    }
+    let powers = |role: &RoleDescriptor| [role.is_superuser, role.replicates, role.bypasses_row_security];
+    if powers(&role) != powers(old) {
+        ddl.roles().require_superuser("give or take the SUPERUSER, REPLICATION and BYPASSRLS attributes")?;
+    }
+    Ok(role)
+}
+
+pub(crate) async fn rename_role(ddl: &mut Ddl<'_>, role: &Owner, name: String) -> Result<CommandTag, SqlError> {
+    let (role, session) = (role_to_change(ddl, role).await?, ddl.view());
+    if role.id == session.users.session.id || role.id == session.user().id {
+        let which = if role.id == session.users.session.id { "session" } else { "current" };
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("{which} user cannot be renamed")));
+    }
+    check_name_is_new(ddl, &name)?;
+    require_to_manage(ddl, &role, "rename")?;
+    ddl.put_descriptor(Descriptor::Role(RoleDescriptor { name, ..role })).await.and(done("ALTER ROLE"))
+}
+
+pub(crate) async fn comment_on_role(ddl: &mut Ddl<'_>, name: &Ident, comment: Option<String>) -> Result<(), SqlError> {
+    let role = role_to_change(ddl, &Owner::Ident(name.clone())).await?;
+    require_to_manage(ddl, &role, "comment on")?;
+    ddl.put_descriptor(Descriptor::Role(RoleDescriptor { comment, ..role })).await
+}
+
+pub(crate) async fn drop_roles(ddl: &mut Ddl<'_>, roles: &[Owner], if_exists: bool) -> Result<CommandTag, SqlError> {
+    require_to_manage(ddl, &RoleDescriptor::default(), "drop")?;
+    ddl.begin_ddl_of(CatalogPart::Databases).await?;
+    for role in roles {
+        let role = match role_of(ddl, role) {
+            Err(missing) if if_exists => {
+                ddl.notice(format!("{}, skipping", missing.message));
+                continue;
+            }
+            found => found?,
+        };
+        check_role_can_go(ddl, &role).await?;
+        for member in ddl.catalog().roles().filter(|member| member.memberships.iter().any(|of| of.role == role.id)) {
+            let mut member = RoleDescriptor::clone(member);
+            member.memberships.retain(|of| of.role != role.id);
+            ddl.put_descriptor(Descriptor::Role(member)).await?;
+        }
+        ddl.delete_descriptor(role.id).await?;
+    }
+    done("DROP ROLE")
+}
+
+/// Describes the references of a descriptor to a role.
+fn uses_of_role(ddl: &Ddl<'_>, mut object: Descriptor, role: u32) -> Vec<String> {
+    let built_in = object.built_in_acls_mut().map(std::mem::take).unwrap_or_default();
+    let granted = built_in.0.iter().filter(|(_, acl)| acl.mentions(role)).take(LISTED_MAX);
+    let mut lines = Vec::from_iter(granted.map(|(own, _)| format!("privileges for {}", own.describe(&ddl.context()))));
+
+    if object.named_roles().contains(&role)
+        && let Some(object) = object.securable()
+    {
+        let relation = if object.owner == role { "owner of" } else { "privileges for" };
+        lines.push(format!("{relation} {} {}", object.word, object.name));
+    }
+    lines
+}
+
+async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(), SqlError> {
+    let session = ddl.view();
+    if [&session.users.authenticated, &session.users.session, session.user()].iter().any(|user| user.id == role.id) {
+        return Err(SqlError::new(code::OBJECT_IN_USE, "current user cannot be dropped"));
+    }
+    require_to_manage(ddl, role, "drop")?;
+    let needed = |message: String| SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message);
+    if role.is_built_in() {
+        return Err(needed(format!("cannot drop role {} because it is required by the database system", role.name)));
+    }
+    let mut lines = Vec::new();
+    for database in ddl.catalog().databases() {
+        ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
+        let catalog = ddl.catalog();
+        let all = objects_in(&catalog, database.id).chain([database.id]).filter_map(|id| catalog.descriptor(id));
+        let place =
+            if database.id == session.database_id { String::new() } else { format!(" in database {}", database.name) };
+        lines.extend(all.flat_map(|object| uses_of_role(ddl, object, role.id)).map(|line| line + &place));
+    }
+    lines.extend(ddl.catalog().descriptor(SUPERUSER_OID).into_iter().flat_map(|own| uses_of_role(ddl, own, role.id)));
+    let work = ddl.host.owned_work(&[role.id], OwnedWork::List).await?;
+    lines.extend(work);
+    lines.truncate(LISTED_MAX);
+    let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
+    if lines.is_empty() { Ok(()) } else { Err(needed(message).detail(lines.join("\n"))) }
+}
+
+/// GRANT or REVOKE of roles.
+pub(crate) async fn grant_roles(ddl: &mut Ddl<'_>, roles: &[Owner], change: &GrantClauses) -> Result<(), SqlError> {
+    ddl.begin_ddl_of(CatalogPart::Databases).await?;
+    let own = ddl.host.settings().user().id;
+    let grantor = change.grantor.as_ref().map_or(Ok(own), |role| role_of(ddl, role).map(|role| role.id))?;
+    if grantor != own && change.is_grant {
+        ddl.roles().require_superuser("set grantor")?;
+    }
+    for role in roles {
+        let role = role_of(ddl, role)?;
+        if role.is_superuser {
+            ddl.roles().require_superuser("alter superusers")?;
+        } else if !has_attribute(ddl, |own| own.creates_roles) && !ddl.catalog().is_admin_of(own, role.id) {
+            return Err(SqlError::denied(format!("must have admin option on role \"{}\"", role.name)));
+        }
+        for member in &change.grantees {
+            let mut member = RoleDescriptor::clone(&*role_of(ddl, member)?);
+            change_membership(ddl, &mut member, &role, change, grantor)?;
+            ddl.put_descriptor(Descriptor::Role(member)).await?;
+        }
+    }
+    Ok(())
+}
+
+fn change_membership(
+    ddl: &mut Ddl<'_>,
+    member: &mut RoleDescriptor,
+    role: &RoleDescriptor,
+    change: &GrantClauses,
+    grantor: u32,
+) -> Result<(), SqlError> {
+    let invalid = |message: String| Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
+    let says = |verb: &str| format!("role \"{}\" is {verb} a member of role \"{}\"", member.name, role.name);
+    match (member.memberships.iter().position(|of| of.role == role.id), change.is_grant) {
+        (None, false) => ddl.warning(SqlError::new(code::WARNING, says("not"))),
+        (Some(at), false) if change.has_option => member.memberships[at].is_admin = false,
+        (Some(at), false) => _ = member.memberships.remove(at),
+        (Some(at), true) if member.memberships[at].is_admin || !change.has_option => ddl.notice(says("already")),
+        (Some(at), true) => member.memberships[at] = Membership { role: role.id, grantor, is_admin: true },
+        (None, true) if role.id == DATABASE_OWNER_OID || member.id == DATABASE_OWNER_OID => {
+            return invalid(
+                "role \"pg_database_owner\" cannot have explicit members, nor be a member of any role".to_owned(),
+            );
+        }
+        (None, true) if ddl.catalog().memberships_of(role.id, 0).contains(&member.id) => {
+            return invalid(format!("role \"{}\" is a member of role \"{}\"", role.name, member.name));
+        }
+        (None, true) => member.memberships.push(Membership { role: role.id, grantor, is_admin: change.has_option }),
+    }
+    Ok(())
+}
+
+/// ALTER ROLE or ALTER DATABASE, with SET or RESET.
+pub(crate) async fn configure(
+    ddl: &mut Ddl<'_>,
+    role: Option<&Owner>,
+    database: Option<&Ident>,
+    change: &SettingChange,
+) -> Result<CommandTag, SqlError> {
+    if let SettingChange::Set(name, _) | SettingChange::FromCurrent(name) = change {
+        let name = shown_name(&dotted_name(name));
+        crate::access::role_limits::check_scope(ddl, &name, role.is_some(), database.is_some())?;
+        crate::access::role_limits::warn_if_unknown(ddl, &name);
+    }
+
+    let Some(role) = role else {
+        let mut database =
+            database_to_change(ddl, database.ok_or_else(|| SqlError::internal("nothing is altered"))?).await?;
+        change_settings(ddl, &mut database.settings, change)?;
+        return ddl.put_descriptor(Descriptor::Database(database)).await.and(done("ALTER DATABASE"));
+    };
+    let mut role = role_to_change(ddl, role).await?;
+    if role.id != ddl.host.settings().user().id {
+        require_to_manage(ddl, &role, "alter")?;
+    }
+    let id = database.map_or(Ok(0), |name| database_named(ddl, &normalize(name)).map(|database| database.id))?;
+    let mut own = role.settings.extract_if(.., |(own, ..)| *own == id).map(|(_, name, value)| (name, value)).collect();
+    change_settings(ddl, &mut own, change)?;
+    role.settings.extend(own.into_iter().map(|(name, value)| (id, name, value)));
+    ddl.put_descriptor(Descriptor::Role(role)).await.and(done("ALTER ROLE"))
+}
+
+/// ALTER ROLE ALL. With IN DATABASE it is the same as ALTER DATABASE.
+pub(crate) async fn configure_all_roles(
+    ddl: &mut Ddl<'_>,
+    database: Option<&Ident>,
+    change: &SettingChange,
+) -> Result<CommandTag, SqlError> {
+    if database.is_some() {
+        return configure(ddl, None, database, change).await.and(done("ALTER ROLE"));
+    }
+    ddl.roles().require_superuser("alter settings globally")?;
+    ddl.node.cluster.require(ALL_ROLES)?;
+    if let SettingChange::Set(name, _) | SettingChange::FromCurrent(name) = change {
+        crate::access::role_limits::warn_if_unknown(ddl, &shown_name(&dotted_name(name)));
+    }
+
+    let Some(Descriptor::Role(mut holder)) = ddl.descriptor_to_change(SUPERUSER_OID).await? else {
+        return Err(SqlError::internal("the bootstrap superuser is missing"));
+    };
+    change_settings(ddl, &mut holder.settings_of_all, change)?;
+    ddl.put_descriptor(Descriptor::Role(holder)).await.and(done("ALTER ROLE"))
+}
+
+fn check_role_name(name: &str) -> Result<(), SqlError> {
+    let reserved = SqlError::new(code::RESERVED_NAME, format!("role name \"{name}\" is reserved"));
+    match name {
+        "public" | "none" => Err(reserved),
+        _ if name.starts_with("pg_") => Err(reserved.detail("Role names starting with \"pg_\" are reserved.")),
+        _ => Ok(()),
+    }
+}
+
+fn attribute<'r>(role: &'r mut RoleDescriptor, name: &str) -> &'r mut bool {
+    match name {
+        "superuser" => &mut role.is_superuser,
+        "inherit" => &mut role.inherits,
+        "createrole" => &mut role.creates_roles,
+        "createdb" => &mut role.creates_databases,
+        "replication" => &mut role.replicates,
+        "bypassrls" => &mut role.bypasses_row_security,
+        _ => &mut role.can_log_in,
+    }
+}
+
+fn are_alike(one: &RoleOption, other: &RoleOption) -> bool {
+    match (one, other) {
+        (RoleOption::Attribute(one, _), RoleOption::Attribute(other, _)) => one == other,
+        (RoleOption::Members(_, one), RoleOption::Members(_, other)) => one == other,
+        _ => std::mem::discriminant(one) == std::mem::discriminant(other),
+    }
+}
+
+/// The verifier to store for a password, which the client may have hashed already.
+fn verifier_of(password: &str) -> Result<String, SqlError> {
+    if password
+        .strip_prefix("md5")
+        .is_some_and(|hash| hash.len() == 32 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
+    {
+        return Err(SqlError::unsupported("a password that is hashed with MD5")
+            .hint("Give the password itself, or its SCRAM-SHA-256 verifier."));
+    }
+    Ok(Verifier::parse(password).map_or_else(|| Verifier::new(password), Ok)?.to_string())
+}

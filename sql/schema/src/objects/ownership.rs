@@ -1,0 +1,267 @@
+//! OWNER TO, REASSIGN OWNED and DROP OWNED.
+//!
+//! No stored object references a missing role: writing an object locks its roles against DROP ROLE.
+
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_bind::normalize;
+use sql_catalog::{
+    Acl, CHECKPOINT_OID, Catalog, Descriptor, MONITOR_OID, ObjectKind, OperatorDefinition, PUBLIC, Privileges,
+    READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID,
+    revoke,
+};
+use sql_error::{SqlError, code};
+use sqlparser::ast::Owner;
+
+use crate::context::{CommandTag, Ddl, done};
+use crate::host::OwnedWork;
+use crate::objects::dependents::drop_descriptors;
+
+const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint or pg_read_all_settings");
+
+/// Resolves a role specification.
+pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
+    let (catalog, session) = (ddl.catalog(), ddl.host.settings());
+    let user = match role {
+        Owner::Ident(name) => return catalog.role_named(&normalize(name)).cloned(),
+        Owner::SessionUser => &session.users.session,
+        Owner::CurrentRole | Owner::CurrentUser => session.user(),
+    };
+    catalog.role(user.id).cloned().ok_or_else(|| dropped(user.id))
+}
+
+/// Whether a role specification means this role. OWNER TO the present owner changes nothing, and so needs no rights.
+pub(crate) fn is_role(ddl: &Ddl<'_>, role: &Owner, id: u32) -> bool {
+    role_of(ddl, role).is_ok_and(|role| role.id == id)
+}
+
+/// The OIDs of roles, which may include PUBLIC.
+pub(crate) fn grantees(ddl: &Ddl<'_>, roles: &[Owner]) -> Result<Vec<u32>, SqlError> {
+    let is_public = |role: &Owner| matches!(role, Owner::Ident(name) if normalize(name) == "public");
+    roles.iter().map(|role| if is_public(role) { Ok(PUBLIC) } else { role_of(ddl, role).map(|role| role.id) }).collect()
+}
+
+/// The OID of a role, if the session is a member of it.
+pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
+    let (role, session) = (role_of(ddl, role)?, ddl.host.settings());
+    match ddl.catalog().may_become(session.user().id, role.id, session.database_id) {
+        true => Ok(role.id),
+        false => Err(SqlError::denied(format!("must be member of role \"{}\"", role.name))),
+    }
+}
+
+/// The new owner for OWNER TO. It must be allowed to create objects in the schema.
+pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<u32, SqlError> {
+    let id = own_role(ddl, owner)?;
+    require_create_for(ddl, id, schema_id).map(|()| id)
+}
+
+fn require_create_for(ddl: &Ddl<'_>, id: u32, schema_id: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    if let Some(schema) =
+        catalog.schema_by_id(schema_id).filter(|_| !ddl.roles().is_superuser && !catalog.is_temporary(schema_id))
+    {
+        catalog.enabled_roles(id, schema.database_id).require(schema.securable(), Privileges::CREATE)?;
+    }
+    Ok(())
+}
+
+/// Requires ownership of an object or of its schema.
+pub(crate) fn require_to_drop(ddl: &Ddl<'_>, object: Securable<'_>, schema_id: u32) -> Result<(), SqlError> {
+    let roles = ddl.roles();
+    if ddl.catalog().schema_by_id(schema_id).is_some_and(|schema| roles.has(schema.owner)) {
+        Ok(())
+    } else {
+        roles.require_ownership(object)
+    }
+}
+
+/// Requires a privilege on the current database.
+pub(crate) fn require_on_database(ddl: &Ddl<'_>, privilege: Privileges) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    catalog
+        .database_by_id(ddl.activity.database_id)
+        .iter()
+        .try_for_each(|database| ddl.roles().require(database.securable(), privilege))
+}
+
+pub(crate) async fn put_with_owner(ddl: &mut Ddl<'_>, mut object: Descriptor, owner: u32) -> Result<(), SqlError> {
+    object.set_owner(owner);
+    ddl.put_descriptor(object).await
+}
+
+/// The roles of REASSIGN OWNED or DROP OWNED, and the candidate objects: all databases and the current one's contents.
+async fn owners_and_objects(
+    ddl: &mut Ddl<'_>,
+    roles: &[Owner],
+    verb: &str,
+) -> Result<(Vec<u32>, Vec<Descriptor>), SqlError> {
+    ddl.begin_ddl().await?;
+    let ids = roles.iter().map(|role| role_of(ddl, role).map(|role| role.id)).collect::<Result<Vec<_>, _>>()?;
+    if !ids.iter().all(|id| ddl.roles().has(*id)) {
+        return Err(SqlError::denied(format!("permission denied to {verb} objects")));
+    }
+    if ids.contains(&SUPERUSER_OID) {
+        let message =
+            format!("cannot {verb} objects owned by role postgres because they are required by the database system");
+        return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message));
+    }
+    let catalog = ddl.catalog();
+    // The bootstrap superuser stores the privileges on parameters.
+    let shared = catalog.databases().map(|database| database.id).chain([SUPERUSER_OID]);
+    let all = objects_in(&catalog, ddl.activity.database_id).chain(shared).filter_map(|id| catalog.descriptor(id));
+    let concerned = all
+        .filter_map(|mut object| object.named_roles().iter().any(|role| ids.contains(role)).then_some(object))
+        .collect();
+    Ok((ids, concerned))
+}
+
+pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owner) -> Result<CommandTag, SqlError> {
+    let ((ids, objects), new) = (owners_and_objects(ddl, roles, "reassign").await?, role_of(ddl, to)?.id);
+    if !ddl.roles().has(new) {
+        return Err(SqlError::denied("permission denied to reassign objects"));
+    }
+    for id in objects.iter().filter(|object| is_owned(object, &ids)).map(Descriptor::id) {
+        if let Some(object) = ddl.descriptor_to_change(id).await? {
+            put_with_owner(ddl, object, new).await?;
+        }
+    }
+
+    // Checked last, because the new owner may have got the schema too. PostgreSQL exempts relations and types.
+    for object in objects.iter().filter(|object| is_owned(object, &ids) && !is_owned(object, &[new])) {
+        match object {
+            Descriptor::Schema(_) => require_on_database(ddl, Privileges::CREATE)?,
+            Descriptor::Routine(routine) if routine.name != OperatorDefinition::CAST_SYMBOL => {
+                require_create_for(ddl, new, routine.schema_id)?
+            }
+            Descriptor::Object(object) => require_create_for(ddl, new, object.schema_id)?,
+            _ => {}
+        }
+    }
+
+    let catalog = ddl.catalog();
+    let reassigned = ddl.host.owned_work(&ids, OwnedWork::Reassign { to: new }).await?;
+    for name in reassigned {
+        ddl.notice(format!("{name} now runs with the privileges of role \"{}\"", catalog.role_name(new)));
+    }
+    done("REASSIGN OWNED")
+}
+
+pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool) -> Result<CommandTag, SqlError> {
+    let (ids, objects) = owners_and_objects(ddl, roles, "drop").await?;
+    let (owned, others): (Vec<_>, Vec<_>) =
+        objects.iter().partition(|object| is_owned(object, &ids) && !matches!(object, Descriptor::Database(_)));
+    drop_descriptors(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
+    for found in others {
+        // An object that the user cannot change must not be locked.
+        let mut trial = found.clone();
+        ids.iter().try_for_each(|role| take_away(ddl, &mut trial, *role))?;
+        if let Some(object) = trial.securable().filter(|object| !ddl.roles().has(object.owner))
+            && object.acl.0.iter().flatten().any(|item| ids.contains(&item.grantee))
+        {
+            let message = format!("no privileges could be revoked for \"{}\"", object.name);
+            ddl.warning(SqlError::new(code::PRIVILEGE_NOT_REVOKED, message));
+        }
+
+        if trial != *found
+            && let Some(mut object) = ddl.descriptor_to_change(found.id()).await?
+        {
+            ids.iter().try_for_each(|role| take_away(ddl, &mut object, *role))?;
+            ddl.put_descriptor(object).await?;
+        }
+    }
+
+    let action = OwnedWork::Drop { database_id: ddl.activity.database_id };
+    let stopped = ddl.host.owned_work(&ids, action).await?;
+    for name in stopped {
+        ddl.warning(SqlError::new(code::WARNING, format!("DROP OWNED ends {name}")));
+    }
+    done("DROP OWNED")
+}
+
+/// Revokes a role's privileges on an object, if the current user granted them or owns the object.
+fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), SqlError> {
+    let roles = ddl.roles();
+    let revoke_in = |acl: &mut Acl, owner: u32| -> Result<(), SqlError> {
+        let Some(items) = acl.0.as_mut().filter(|_| role != owner) else { return Ok(()) };
+        for item in items.clone() {
+            if item.grantee == role && (roles.has(owner) || roles.has(item.grantor)) {
+                revoke(items, item, owner, true)?;
+            }
+        }
+        Ok(())
+    };
+
+    if [ddl.activity.database_id, SUPERUSER_OID].contains(&object.id())
+        && let Some(built_in) = object.built_in_acls_mut()
+    {
+        built_in.0.iter_mut().try_for_each(|(_, acl)| revoke_in(acl, SUPERUSER_OID))?;
+        built_in.prune();
+    }
+
+    let Some(owner) = object.securable().map(|object| object.owner) else { return Ok(()) };
+    object.acls_mut().into_iter().try_for_each(|acl| revoke_in(acl, owner))?;
+    match object {
+        Descriptor::Table(table) if roles.has(owner) => table.row_security.policies.retain_mut(|policy| {
+            policy.roles.retain(|own| *own != role);
+            !policy.roles.is_empty()
+        }),
+        Descriptor::Database(database) if database.id == ddl.activity.database_id => {
+            database.default_privileges.retain_mut(|entry| {
+                entry.items.retain(|item| item.grantee != role || !roles.has(entry.role));
+                entry.role != role && entry.items != unsaid(entry.kind, entry.role, entry.schema_id)
+            })
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// The built-in default privileges for a role's new objects in a schema. Schema 0 means any.
+pub(crate) fn unsaid(kind: ObjectKind, role: u32, schema_id: u32) -> Vec<sql_catalog::AclItem> {
+    if schema_id == 0 { kind.default_acl(role) } else { Vec::new() }
+}
+
+fn is_owned(object: &Descriptor, by: &[u32]) -> bool {
+    object.securable().is_some_and(|object| by.contains(&object.owner))
+}
+
+/// The OIDs of a database's objects. Each schema follows its contents.
+pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<Item = u32> {
+    catalog
+        .schemas()
+        .filter(move |schema| schema.database_id == database_id)
+        .flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id]))
+}
+
+/// Refuses an object that references a dropped role.
+pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> Result<(), SqlError> {
+    object
+        .named_roles()
+        .into_iter()
+        .find(|role| catalog.role(*role).is_none())
+        .map_or(Ok(()), |role| Err(dropped(role)))
+}
+
+fn dropped(role: u32) -> SqlError {
+    SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped"))
+}
+
+/// Refuses to store a built-in role that the previous release lacks, until the upgrade is finalized.
+pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Result<(), SqlError> {
+    let mut roles = object.named_roles();
+    if let Descriptor::Role(role) = object {
+        roles.push(role.id);
+        roles.extend(role.memberships.iter().flat_map(|membership| [membership.role, membership.grantor]));
+    }
+
+    if roles.contains(&READ_SERVER_FILES_OID) || roles.contains(&WRITE_SERVER_FILES_OID) {
+        ddl.node.cluster.require(Feature::BACKUP)?;
+    }
+    // Older nodes ignore the built-in membership of `pg_monitor`.
+    if roles.contains(&CHECKPOINT_OID) || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID) {
+        ddl.node.cluster.require(NEW_ROLES)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,163 @@
+//! The subcommands of ALTER TABLE that add, drop and alter columns.
+
+use std::sync::Arc;
+
+use kv_types::version::Feature;
+use sql_bind::dml::{default_of, find_column};
+use sql_bind::normalize;
+use sql_bind::tree::{EvalContext, Traits};
+use sql_catalog::pg_catalog::Context;
+use sql_catalog::{ColumnDescriptor, Descriptor, Table};
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use sql_parser::ddl::ColumnDef;
+use sql_types::{Datum, TypeSettings, to_text};
+use sqlparser::ast::AlterColumnOperation;
+
+use crate::change::plan::RowMapping;
+use crate::change::scan::has_rows;
+use crate::change::verify::null_error;
+use crate::context::Ddl;
+use crate::definitions::functions;
+use crate::tables::build::{check_column_name, table_builder};
+use crate::tables::foreign_key::put_foreign_key;
+
+const VIEW_DEFAULTS: Feature = Feature::catalog_v5("a default for a column of a view");
+
+/// Adds a column. If existing rows all get the same value, it is stored once, in the descriptor.
+pub(super) async fn add_column(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: Arc<Table>,
+    definition: &ColumnDef,
+    if_not_exists: bool,
+    mapping: &mut RowMapping,
+) -> Result<Arc<Table>, SqlError> {
+    let name = normalize(&definition.name);
+    match check_column_name(&table, &name) {
+        Err(error) if if_not_exists => {
+            ddl.notice(format!("{}, skipping", error.message));
+            return Ok(table);
+        }
+        checked => checked?,
+    }
+
+    let mut builder = table_builder(ddl, &table, statement);
+    builder.add_column(definition).await?;
+    builder.verify()?;
+    for sequence in builder.sequences {
+        ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
+    }
+
+    let mut descriptor = builder.table;
+    for index in &descriptor.indexes[table.indexes.len()..] {
+        ddl.begin_index(table.id, index).await?;
+    }
+
+    let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
+    match constant_default(&ddl.context(), column)? {
+        None => mapping.computed.push(column.clone()),
+        Some(Datum::Null) if column.nullable => {}
+        // Validation would find this too, but an online change would reject every write until then.
+        Some(Datum::Null) if has_rows(&ddl.running(Arc::from([])), &table).await? => {
+            return Err(null_error(&column.name, &table.name));
+        }
+        Some(Datum::Null) => {}
+        Some(value) => column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default())),
+    }
+
+    let mut table = ddl.put_table(descriptor).await?;
+    for key in &builder.foreign_keys {
+        table = put_foreign_key(ddl, &table, key, false).await?;
+    }
+    Ok(table)
+}
+
+/// The value of a new column in all existing rows; `None` if it must be computed for each row.
+fn constant_default(context: &Context, column: &ColumnDescriptor) -> Result<Option<Datum>, SqlError> {
+    let default = default_of(column, &context.catalog, &context.session)?;
+    if default.is_volatile() || default.traits.has(Traits::WAITS) || column.generated.is_some() {
+        return Ok(None);
+    }
+
+    match default.eval(&EvalContext::new(functions(context))) {
+        // A domain's constraint fails the statement only if the table has a row.
+        Err(error) if error.code.starts_with("23") => Ok(None),
+        value => value.map(Some),
+    }
+}
+
+/// Turns a generated column into an ordinary one, which keeps its values.
+pub(super) async fn drop_expression(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    name: &str,
+    if_exists: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let mut changed = table.descriptor().clone();
+    if changed.columns[find_column(table, name)?].generated.take().is_none() {
+        let message = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", table.name);
+        if !if_exists {
+            return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        ddl.notice(format!("{message}, skipping"));
+    }
+    ddl.put_table(changed).await
+}
+
+/// Describes the key that keeps a column NOT NULL, if there is one.
+fn identifying_key(table: &Table, column: u32) -> Option<&'static str> {
+    table.all_indexes().filter(|index| index.column_ids().any(|id| id == column)).find_map(|index| {
+        if index.id == table.primary.id || index.is_secondary_primary {
+            return Some("a primary key");
+        }
+        index.is_replica_identity.then_some("index used as replica identity")
+    })
+}
+
+pub(super) async fn alter_column(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    name: &str,
+    operation: &AlterColumnOperation,
+) -> Result<Arc<Table>, SqlError> {
+    let (position, mut builder) = (find_column(table, name)?, table_builder(ddl, table, statement));
+    let column = &mut builder.table.columns[position];
+    match operation {
+        AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault if column.generated.is_some() => {
+            return Err(SqlError::syntax(format!(
+                "column \"{name}\" of relation \"{}\" is a generated column",
+                table.name
+            )));
+        }
+        AlterColumnOperation::SetDefault { .. }
+        | AlterColumnOperation::DropDefault
+        | AlterColumnOperation::DropNotNull
+            if column.identity.is_some() =>
+        {
+            return Err(SqlError::syntax(format!(
+                "column \"{name}\" of relation \"{}\" is an identity column",
+                table.name
+            )));
+        }
+        AlterColumnOperation::SetDefault { value } => {
+            if table.is_plain_view() {
+                ddl.node.cluster.require(VIEW_DEFAULTS)?;
+            }
+            builder.set_default(name, value)?;
+        }
+        AlterColumnOperation::DropDefault => column.default = None,
+        AlterColumnOperation::DropNotNull if table.region_position() == Some(position) => {
+            let message = format!("column \"{name}\" is the region column of a REGIONAL BY ROW table");
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
+        }
+        AlterColumnOperation::DropNotNull if let Some(key) = identifying_key(table, column.id) => {
+            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, format!("column \"{name}\" is in {key}")));
+        }
+        AlterColumnOperation::DropNotNull => column.nullable = true,
+        AlterColumnOperation::SetNotNull => column.nullable = false,
+        other => return Err(SqlError::unsupported(format!("ALTER COLUMN {other}"))),
+    }
+    ddl.put_table(builder.table).await
+}

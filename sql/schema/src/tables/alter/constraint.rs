@@ -1,0 +1,212 @@
+//! The subcommands of ALTER TABLE that add, validate, alter and drop constraints.
+
+use std::sync::Arc;
+
+use sql_catalog::{CheckDescriptor, IndexColumn, Table};
+use sql_context::names::is_named;
+use sql_error::{SqlError, code};
+use sql_parser::Statement;
+use sql_parser::ddl::TableConstraint;
+use sqlparser::ast::ConstraintCharacteristics;
+
+use crate::context::Ddl;
+use crate::definitions::require_execute;
+use crate::indexes::index_definition::{IndexDefinition, deferrability};
+use crate::names::exists_already;
+use crate::tables::build::{check_constraint_name, table_builder};
+use crate::tables::foreign_key::put_foreign_key;
+use crate::tables::index::add_index;
+
+pub(super) async fn add_constraint(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    constraint: &TableConstraint,
+    not_valid: bool,
+) -> Result<Arc<Table>, SqlError> {
+    let mut builder = table_builder(ddl, table, statement);
+    match constraint {
+        TableConstraint::ForeignKey(key) => put_foreign_key(ddl, table, key, not_valid).await,
+        TableConstraint::Check(check) => {
+            let name = check.name.as_ref().map(sql_bind::normalize).filter(|_| !table.is_partition());
+            let inherited = builder
+                .table
+                .checks
+                .extract_if(.., |own| own.only_inherited && Some(&own.name) == name.as_ref())
+                .next();
+            builder.add_constraint(constraint).await?;
+            builder.verify()?;
+            builder.table.checks.last_mut().into_iter().for_each(|added| added.not_valid = not_valid);
+            if let Some(added) = builder.table.checks.last().filter(|_| !not_valid) {
+                require_execute(&ddl.context(), &added.expression)?;
+            }
+
+            // A child can declare a check that it has only inherited so far.
+            if let Some(inherited) = inherited
+                && let Some(added) = builder.table.checks.last_mut()
+            {
+                crate::tables::inheritance::check_mergeable(&ddl.context(), table, &inherited, added)?;
+                ddl.notice(format!("merging constraint \"{}\" with inherited definition", added.name));
+                *added = CheckDescriptor { only_inherited: false, ..inherited };
+            }
+            ddl.put_table(builder.table).await
+        }
+        _ if not_valid => Err(SqlError::unsupported("NOT VALID for a PRIMARY KEY or UNIQUE constraint")),
+        TableConstraint::Unique(unique) => add_index(ddl, statement, table, IndexDefinition::of_unique(unique)?).await,
+        _ => {
+            builder.add_constraint(constraint).await?;
+            if let Some(secondary) = builder.table.indexes.get(table.indexes.len()) {
+                ddl.begin_index(table.id, secondary).await?;
+            }
+            ddl.put_table(builder.table).await
+        }
+    }
+}
+
+/// Turns a unique index into a constraint, and renames it. A primary key replaces the index, and rewrites the table.
+pub(super) async fn add_using_index(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    index: &str,
+    name: String,
+    is_primary: bool,
+) -> Result<Arc<Table>, SqlError> {
+    if table.is_partitioned() {
+        return Err(SqlError::unsupported("ADD CONSTRAINT USING INDEX on a partitioned table"));
+    }
+
+    let refuse = |code, why: &str| Err(SqlError::new(code, format!("index \"{index}\" {why}")));
+    let is_plain = |part: &IndexColumn| {
+        !part.descending
+            && !part.nulls_first
+            && part.collation.declared.is_none_or(|_| {
+                table.column_by_id(part.column_id).is_some_and(|column| {
+                    part.collation.collator.is_none() && !matches!(column.collation, sql_types::Collation::Other(_))
+                })
+            })
+            && table.column_by_id(part.column_id).is_some_and(|column| !column.is_virtual())
+    };
+    let found = match table.all_indexes().find(|own| is_named(&own.name, index)) {
+        None => return refuse(code::UNDEFINED_OBJECT, "does not exist for this table"),
+        Some(own) if own.constraint => {
+            return refuse(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "is already associated with a constraint");
+        }
+        Some(own) if own.unique && own.predicate.is_none() && own.columns.iter().all(is_plain) => own,
+        Some(_) => {
+            return refuse(
+                code::WRONG_OBJECT_TYPE,
+                "is not a unique index of all rows, by plain columns in their default order",
+            );
+        }
+    };
+
+    if name != found.name && ddl.catalog().relation(table.schema_id, &name).is_some() {
+        return Err(exists_already(&name));
+    }
+    check_constraint_name(table, &name)?;
+    if !is_primary {
+        ddl.change_index(table, found.id, |index| (index.name, index.constraint) = (name, true)).await?;
+        return ddl.locked_table(table.id).await;
+    }
+
+    if ddl.catalog().references_to(table.id).any(|(_, key)| key.referenced_index == found.id) {
+        return Err(SqlError::unsupported("PRIMARY KEY USING an index that a foreign key refers to"));
+    }
+    let definition = IndexDefinition {
+        name: Some(name),
+        constraint: true,
+        nulls_not_distinct: false,
+        ..IndexDefinition::like(table, found)?
+    };
+    let mut descriptor = table.descriptor().clone();
+    ddl.remove_index(&mut descriptor, found.id);
+    let table = ddl.put_table(descriptor).await?;
+    let mut builder = table_builder(ddl, &table, statement);
+    builder.set_primary(definition).await?;
+    match builder.table.indexes.get_mut(table.indexes.len()) {
+        Some(secondary) => {
+            secondary.parent = found.parent;
+            ddl.begin_index(table.id, secondary).await?;
+        }
+        None => builder.table.primary.parent = found.parent,
+    }
+    ddl.put_table(builder.table).await
+}
+
+/// ALTER CONSTRAINT, which applies only to foreign keys.
+pub(super) async fn set_deferrability(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    name: &str,
+    when: Option<ConstraintCharacteristics>,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let Some(key) = descriptor.foreign_keys.iter_mut().find(|key| key.id == id) else {
+        let message = format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+    };
+    if key.parent.is_some() {
+        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .hint("Alter the constraint of the partitioned table instead."));
+    }
+    key.deferrability = deferrability(when)?;
+    ddl.put_table(descriptor).await
+}
+
+pub(super) async fn validate_constraint(
+    ddl: &mut Ddl<'_>,
+    table: &Arc<Table>,
+    name: &str,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let of_check = descriptor.checks.iter_mut().find(|check| check.id == id).map(|check| &mut check.not_valid);
+    let of_key = descriptor.foreign_keys.iter_mut().find(|key| key.id == id).map(|key| &mut key.not_valid);
+    let Some(not_valid) = of_check.or(of_key) else {
+        let message =
+            format!("constraint \"{name}\" of relation \"{}\" is not a foreign key or check constraint", table.name);
+        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
+    };
+    if !std::mem::take(not_valid) {
+        return Ok(table.clone());
+    }
+
+    if let Some(check) = table.checks.iter().find(|check| check.id == id) {
+        require_execute(&ddl.context(), &check.expression)?;
+    }
+    ddl.put_table(descriptor).await
+}
+
+pub(super) async fn rename_constraint(
+    ddl: &mut Ddl<'_>,
+    table: &Table,
+    old: &str,
+    new: String,
+) -> Result<Arc<Table>, SqlError> {
+    let (id, mut descriptor) = (named(table, old)?, table.descriptor().clone());
+    if table.all_indexes().any(|index| index.id == id)
+        && ddl.context().catalog.relation(table.schema_id, &new).is_some()
+    {
+        return Err(exists_already(&new));
+    }
+    check_constraint_name(table, &new)?;
+    if table.triggers.iter().filter_map(|trigger| trigger.constraint).any(|constraint| constraint.id == id) {
+        return Err(SqlError::unsupported("RENAME CONSTRAINT of a constraint trigger").hint("Use ALTER TRIGGER."));
+    }
+
+    let indexes = std::iter::once(&mut descriptor.primary).chain(&mut descriptor.indexes);
+    let names = indexes
+        .map(|index| (index.id, &mut index.name))
+        .chain(descriptor.checks.iter_mut().map(|check| (check.id, &mut check.name)))
+        .chain(descriptor.foreign_keys.iter_mut().map(|key| (key.id, &mut key.name)));
+    names.filter(|(own, _)| *own == id).for_each(|(_, name)| name.clone_from(&new));
+    ddl.put_table(descriptor).await
+}
+
+/// The OID of a table's constraint.
+pub(crate) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
+    let found = table.constraints().find(|(_, own, _)| is_named(own, name));
+    let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
+    found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))
+}

@@ -1,0 +1,56 @@
+//! ALTER TABLE, as far as it is about the identities of columns.
+
+use std::sync::Arc;
+
+use sql_bind::dml::find_column;
+use sql_catalog::{Descriptor, SequenceDescriptor, Table};
+use sql_error::{SqlError, code};
+use sql_parser::{IdentityChange, Statement};
+
+use crate::context::Ddl;
+use crate::objects::dependents::drop_descriptors;
+use crate::tables::build::table_builder;
+use crate::tables::sequence::{altered, identity_of};
+
+pub(super) async fn alter_identity(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Arc<Table>,
+    name: &str,
+    change: &IdentityChange,
+) -> Result<Arc<Table>, SqlError> {
+    let (position, context) = (find_column(table, name)?, ddl.context());
+    let (column, mut builder) = (&table.columns[position], table_builder(ddl, table, statement));
+    let words = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", table.name);
+    let refusal = |what: &str| Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, words(what)));
+    match (change, column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id))) {
+        (IdentityChange::Add(..), Some(_)) => return refusal("is already an identity column"),
+        (IdentityChange::Add(..), None) if column.nullable => {
+            return refusal("must be declared NOT NULL before identity can be added");
+        }
+        (IdentityChange::Add(..), None) if column.default.is_some() || column.generated.is_some() => {
+            return refusal("already has a default value");
+        }
+        (IdentityChange::Add(when, clauses), None) => {
+            builder.add_sequence(name, column.full_type().declared(), clauses).await?;
+            builder.table.columns[position].identity = Some(identity_of(*when));
+        }
+        (IdentityChange::Set(when, clauses), Some(sequence)) => {
+            builder.table.columns[position].identity = when.map(identity_of).or(column.identity);
+            builder.sequences.push(altered(ddl, SequenceDescriptor::clone(sequence), clauses).await?);
+        }
+        (IdentityChange::Drop(_), Some(sequence)) => {
+            // The sequence cannot be dropped while it is part of the column.
+            let own = &mut builder.table.columns[position];
+            (own.identity, own.sequence_id) = (None, None);
+            let table = ddl.put_table(builder.table).await?;
+            return drop_descriptors(ddl, &[sequence.id], false).await.map(|()| table);
+        }
+        (IdentityChange::Drop(true), None) => ddl.notice(words("is not an identity column, skipping")),
+        (_, None) => return refusal("is not an identity column"),
+    }
+    for sequence in builder.sequences {
+        ddl.put_descriptor(Descriptor::Sequence(sequence)).await?;
+    }
+    ddl.put_table(builder.table).await
+}
