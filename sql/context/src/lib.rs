@@ -26,6 +26,7 @@ pub use column::{Column, Row};
 pub use object_class::ObjectClass;
 pub use run_as::RunAs;
 pub use seeded_random::SeededRandom;
+pub use settings::PostgresVersion;
 pub use timeouts::{Deadline, Timeouts};
 pub use user::{Restriction, User, Users};
-pub use view::{AskedSettings, RowIds, SessionBase, SessionView, VERSION};
+pub use view::{AskedSettings, RowIds, SessionBase, SessionView};

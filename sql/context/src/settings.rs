@@ -20,6 +20,7 @@ mod tcp;
 #[cfg(test)]
 mod tests;
 mod units;
+mod version;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,7 @@ pub use definition::{Definition, boolean, definition, definitions};
 pub use frequent::{Frequent, Track, TrackFunctions, Vectorize};
 pub use modes::{IsolationLevel, Modes, Priority};
 pub use tcp::TcpSettings;
+pub use version::PostgresVersion;
 
 use crate::Timeouts;
 
@@ -100,6 +102,11 @@ impl Settings {
         self.changed("strict_privileges") == Some("on")
     }
 
+    /// The version of PostgreSQL that the session reports.
+    pub fn postgres_version(&self) -> PostgresVersion {
+        self.frequent.postgres_version
+    }
+
     /// The names and values of all settings that differ from their defaults.
     pub fn all_changed(&self) -> impl Iterator<Item = (&str, &str)> {
         self.changed.iter().map(|(name, value)| (name.as_str(), value.as_str()))
@@ -122,7 +129,8 @@ impl Settings {
         let differs = |name: &&String| self.show(name).is_ok_and(|value| value != self.reset_value(name));
         // A name with a NUL is internal.
         let names = names.filter(|name| !name.starts_with('\0'));
-        names.filter(differs).filter(|name| !special::is_told(name) && *name != "is_superuser").cloned().collect()
+        let is_derived = |name: &str| definition(name).is_some_and(|known| known.context == "internal");
+        names.filter(differs).filter(|name| !special::is_told(name) && !is_derived(name)).cloned().collect()
     }
 
     /// Changes a setting. One with a dot in its name is the client's own, and takes anything.
@@ -144,6 +152,9 @@ impl Settings {
             *limit = known.in_base_unit(&value).parse().ok().filter(|ms| *ms > 0).map(Duration::from_millis);
         }
         self.tell(known.name, &value);
+        if known.name == PostgresVersion::SETTING {
+            self.postgres_version().derived_settings().into_iter().for_each(|(name, value)| self.tell(name, value));
+        }
         Ok(())
     }
 

@@ -9,9 +9,6 @@ use sql_types::{TextStyle, TypeSettings};
 
 use crate::user::{User, Users};
 
-/// What `version()` answers.
-pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
-
 /// A session as one of its transactions sees it. The settings are reached through [`std::ops::Deref`].
 #[derive(Clone, Debug)]
 pub struct SessionView {

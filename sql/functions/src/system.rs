@@ -25,7 +25,7 @@ fn name(value: &str) -> Result<Datum, SqlError> {
 }
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("version", &[], Text, |_, _| name(sql_context::VERSION)).stable();
+    r.strict("version", &[], Text, |call, _| name(&call.context.session.settings.postgres_version().banner())).stable();
     for function in ["current_user", "user", "current_role"] {
         r.strict(function, &[], Name, |call, _| name(&call.context.session.user().name)).stable();
     }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_catalog::Catalog;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_context::{Row, Users};
+use sql_context::{PostgresVersion, Row, Users};
 use sql_types::{Datum, row_bytes};
 
 use crate::Selection;
@@ -58,6 +58,7 @@ struct Entry {
 #[derive(PartialEq, Eq)]
 struct Key {
     table: u32,
+    version: PostgresVersion,
     database_id: u32,
     temporary_schema: Option<u32>,
     statistics_version: u64,
@@ -75,6 +76,7 @@ impl Key {
     fn of(table: &SystemTable, Context { catalog, session }: &Context) -> Option<Key> {
         (TABLES.contains(&table.name) || SESSION_TABLES.contains(&table.name)).then(|| Key {
             table: table.oid,
+            version: session.settings.postgres_version(),
             database_id: session.database_id,
             temporary_schema: catalog.schema(session.database_id, &session.temporary_schema).map(|schema| schema.id),
             statistics_version: if table.name == "pg_class" { catalog.statistics.version() } else { 0 },

@@ -1,6 +1,6 @@
 //! The settings that every statement asks for, kept so that none is looked up by its name.
 
-use super::Modes;
+use super::{Modes, PostgresVersion};
 
 /// What the settings of these names say. It follows whatever [`Settings`](super::Settings) is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Frequent {
     pub tracks_counts: bool,
     /// `track_functions`.
     pub track_functions: TrackFunctions,
+    /// `postgresql_version`.
+    pub postgres_version: PostgresVersion,
 }
 
 /// Which routines `pg_stat_user_functions` counts.
@@ -85,6 +87,7 @@ impl Default for Frequent {
             tracks_utility: true,
             tracks_counts: true,
             track_functions: TrackFunctions::None,
+            postgres_version: PostgresVersion::default(),
         }
     }
 }
@@ -109,6 +112,8 @@ impl Frequent {
             ("track_functions", "pl") => self.track_functions = TrackFunctions::Procedural,
             ("track_functions", "all") => self.track_functions = TrackFunctions::All,
             ("track_functions", _) => self.track_functions = TrackFunctions::None,
+            (PostgresVersion::SETTING, "18") => self.postgres_version = PostgresVersion::V18,
+            (PostgresVersion::SETTING, _) => self.postgres_version = PostgresVersion::V15,
             ("vectorize", "off") => self.vectorize = Vectorize::Off,
             ("vectorize", "always") => self.vectorize = Vectorize::Always,
             ("vectorize", _) => self.vectorize = Vectorize::On,

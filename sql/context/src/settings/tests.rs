@@ -48,6 +48,7 @@ fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
         ("consistency", "Linearizable"),
         ("admission_control", "false"),
         ("vectorize", "ALWAYS"),
+        ("postgresql_version", "18"),
     ] {
         settings.put(name, value).unwrap();
     }
@@ -64,6 +65,7 @@ fn the_frequent_ones_begin_at_their_defaults_and_follow_changes() {
         tracks_utility: true,
         tracks_counts: true,
         track_functions: TrackFunctions::None,
+        postgres_version: PostgresVersion::V18,
         application_name: "app".to_owned(),
         default_modes,
         shown_modes,

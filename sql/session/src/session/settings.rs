@@ -14,7 +14,7 @@ use sql_catalog::{Catalog, pg_catalog};
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
 use sql_context::settings::{Frequent, Modes, definition, shown_name};
-use sql_context::{AskedSettings, SessionBase, SessionView, Timeouts, User, Users};
+use sql_context::{AskedSettings, PostgresVersion, SessionBase, SessionView, Timeouts, User, Users};
 use sql_error::SqlError;
 use sql_types::TypeSettings;
 
@@ -311,6 +311,7 @@ impl Settings {
     }
 
     fn report(&self, name: &str, changes: &mut Vec<(String, String)>) {
+        let name = if name == PostgresVersion::SETTING { "server_version" } else { name };
         if REPORTED.contains(&name)
             && let Ok(value) = self.show(name)
         {
