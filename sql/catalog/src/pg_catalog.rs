@@ -25,6 +25,6 @@ pub use context::{Context, Precedence};
 pub use extent::{Counted, Extent, SizeFunction};
 pub use function_entry::FunctionEntry;
 pub use functions::{Definition, PrintFunction, existing_relation, functions, oid_argument};
-pub use layout::{SystemColumn, SystemTable, table, table_by_oid, tables};
+pub use layout::{SystemColumn, SystemTable, stored_table, table, table_by_oid, table_in, tables};
 pub use settings::pg_settings;
 pub use statistics_function::StatisticsFunction;

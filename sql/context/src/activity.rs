@@ -147,6 +147,8 @@ pub struct PreparedStatement {
     pub sql: Arc<str>,
     /// Its parameters' types.
     pub params: Vec<PgType>,
+    /// Its result's columns; `None` when it returns no rows.
+    pub columns: Option<Arc<[crate::Column]>>,
     /// It was prepared by PREPARE, not by the protocol.
     pub is_from_sql: bool,
     /// When it was prepared, in microseconds since the Unix epoch.

@@ -58,7 +58,8 @@ struct Entry {
 #[derive(PartialEq, Eq)]
 struct Key {
     table: u32,
-    version: PostgresVersion,
+    /// The session's version, and that of the layout. They differ for a stored view.
+    versions: [PostgresVersion; 2],
     database_id: u32,
     temporary_schema: Option<u32>,
     statistics_version: u64,
@@ -76,7 +77,7 @@ impl Key {
     fn of(table: &SystemTable, Context { catalog, session }: &Context) -> Option<Key> {
         (TABLES.contains(&table.name) || SESSION_TABLES.contains(&table.name)).then(|| Key {
             table: table.oid,
-            version: session.settings.postgres_version(),
+            versions: [session.settings.postgres_version(), table.since],
             database_id: session.database_id,
             temporary_schema: catalog.schema(session.database_id, &session.temporary_schema).map(|schema| schema.id),
             statistics_version: if table.name == "pg_class" { catalog.statistics.version() } else { 0 },

@@ -98,8 +98,11 @@ impl<'a> Ddl<'a> {
             NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
             _ => false,
         };
-        let is_new_view =
-            |range: &Range| matches!(&range.kind, RangeKind::System { name, .. } if NEW_VIEWS.contains(&&**name));
+        let is_new_view = |range: &Range| {
+            let RangeKind::System { schema, name } = &range.kind else { return false };
+            let layout = sql_catalog::pg_catalog::stored_table(schema, name, &range.columns);
+            NEW_VIEWS.contains(&&**name) || layout.is_some_and(|layout| layout.since > sql_context::PostgresVersion::V15)
+        };
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
         if trees.any(|tree| tree.nodes.iter().any(is_new) || tree.ranges.iter().any(is_new_view)) {

@@ -47,7 +47,9 @@ pub(crate) fn parse_connection_limit(text: &str) -> Result<Option<u32>, SqlError
 /// Whether a setting may affect the values of expressions, and neither limits a session nor changes its role.
 pub(crate) fn applies_to_jobs(name: &str) -> bool {
     let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
-    definition(name).map_or(name.contains('.'), |known| known.context == "user" && !limits_session)
+    // An older node may run the job, and would refuse a setting that it does not know.
+    let is_new = name == sql_context::PostgresVersion::SETTING;
+    definition(name).map_or(name.contains('.'), |known| known.context == "user" && !limits_session && !is_new)
 }
 
 /// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.

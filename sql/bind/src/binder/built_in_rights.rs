@@ -115,7 +115,7 @@ impl Binder<'_> {
         let Err(denied) = catalog.require_on_built_in(&roles, &relation, Privileges::SELECT) else { return Ok(()) };
 
         let mut may_read_any = false;
-        for ((_, column), output) in relation.columns().iter().zip(&item.columns) {
+        for (column, output) in BuiltIn::columns_of(table).iter().zip(&item.columns) {
             if catalog.may_on_built_in(&roles, column, Privileges::SELECT) {
                 may_read_any = true;
             } else if let Some(id) = output.expr.as_column() {

@@ -345,13 +345,16 @@ impl Binder<'_> {
         let (catalog, session) = (self.context.catalog, self.context.session);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let path = &self.path_for(parts[0]);
+        // Stored text was written for version 15.
+        let version = if self.is_stored_text { Default::default() } else { session.settings.postgres_version() };
+        let system_table = |schema: &str, name: &str| pg_catalog::table_in(version, schema, name);
         let system = match parts[..] {
             [only] if !path.iter().any(|schema| schema == "pg_catalog") => {
-                pg_catalog::table("pg_catalog", only).filter(|table| !table.is_searched_last())
+                system_table("pg_catalog", only).filter(|table| !table.is_searched_last())
             }
-            [schema, last] => pg_catalog::table(schema, last),
-            [database, schema, last] if self.is_current_database(database) => pg_catalog::table(schema, last),
-            [.., schema, last] if self.is_stored_text => pg_catalog::table(schema, last),
+            [schema, last] => system_table(schema, last),
+            [database, schema, last] if self.is_current_database(database) => system_table(schema, last),
+            [.., schema, last] if self.is_stored_text => system_table(schema, last),
             _ => None,
         };
         if let Some(table) = system.filter(|table| table.extension().is_none()) {
@@ -392,7 +395,7 @@ impl Binder<'_> {
                 .iter()
                 .map(String::as_str)
                 .chain(["pg_catalog"])
-                .find_map(|schema| pg_catalog::table(schema, parts[0]))
+                .find_map(|schema| system_table(schema, parts[0]))
             {
                 Some(table) if parts.len() == 1 && table.extension().is_none() => self.system_scan(table),
                 _ if let Some(view) = self.extension_view(&parts) => self.system_scan(view),

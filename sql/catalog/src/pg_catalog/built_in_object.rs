@@ -106,11 +106,24 @@ impl BuiltIn {
         }
     }
 
-    /// The columns of a relation, with their names.
+    /// The columns of a relation in all its layouts, with their names. Those that the oldest layout lacks are numbered last.
     pub fn columns(&self) -> Vec<(&'static str, BuiltIn)> {
         let BuiltIn::Relation(id) = *self else { return Vec::new() };
-        let columns = layout::table_by_oid(id).into_iter().flat_map(|table| &table.columns);
+        let Some(table) = layout::table_by_oid(id) else { return Vec::new() };
+
+        let later = table.layouts()[1..].iter().flat_map(|layout| &layout.columns);
+        let columns = table.columns.iter().chain(later.filter(|column| table.position(column.name).is_none()));
         columns.zip(1..).map(|(column, number)| (column.name, BuiltIn::Column(id, number))).collect()
+    }
+
+    /// The columns of one layout, in its order.
+    pub fn columns_of(table: &layout::SystemTable) -> Vec<BuiltIn> {
+        let mut columns = BuiltIn::Relation(table.oid).columns();
+        if table.layouts().len() > 1 {
+            columns.retain(|(name, _)| table.position(name).is_some());
+            columns.sort_by_cached_key(|(name, _)| table.position(name));
+        }
+        columns.into_iter().map(|(_, column)| column).collect()
     }
 
     /// The name of the extension that provides it.

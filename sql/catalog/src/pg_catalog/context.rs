@@ -11,7 +11,7 @@ mod user_types;
 use std::sync::Arc;
 
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
-use sql_context::{ObjectClass, SessionView};
+use sql_context::{PostgresVersion, ObjectClass, SessionView};
 use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
@@ -120,9 +120,15 @@ impl Context {
         schemas
     }
 
-    /// Whether the session's database has a system table. Some need an extension.
+    /// The version of PostgreSQL whose catalogs the session sees.
+    pub fn version(&self) -> PostgresVersion {
+        self.session.settings.postgres_version()
+    }
+
+    /// Whether the session sees a system table in this layout. Some tables need an extension.
     pub fn has_system_table(&self, table: &layout::SystemTable) -> bool {
-        table.extension().is_none() || self.extension_schema(table).is_some()
+        table.in_version(self.version()).is_some_and(|own| own.since == table.since)
+            && (table.extension().is_none() || self.extension_schema(table).is_some())
     }
 
     /// The schema of the extension that provides a view. The view is found there as well as in `pg_catalog`.
@@ -133,7 +139,7 @@ impl Context {
     /// The relation of that OID.
     pub fn relation(&self, oid: u32) -> Option<Relation> {
         if let Some(system) = layout::table_by_oid(oid) {
-            return Some(Relation::System(system));
+            return system.in_version(self.version()).map(Relation::System);
         }
         if let Some(table) = self.catalog.table(oid) {
             return Some(Relation::Table(table.clone()));
@@ -152,13 +158,13 @@ impl Context {
 
     /// The OID of the relation of that name in a schema.
     pub fn relation_id(&self, schema_id: u32, name: &str) -> Option<u32> {
-        let system = layout::table("pg_catalog", name).filter(|table| self.has_system_table(table));
+        let system = layout::table_in(self.version(), "pg_catalog", name).filter(|table| self.has_system_table(table));
         match schema_id {
             PG_CATALOG_OID => system.map(|table| table.oid),
             _ if let Some(view) = system.filter(|view| self.extension_schema(view) == Some(schema_id)) => {
                 Some(view.oid)
             }
-            INFORMATION_SCHEMA_OID => layout::table("information_schema", name).map(|table| table.oid),
+            INFORMATION_SCHEMA_OID => layout::table_in(self.version(), "information_schema", name).map(|table| table.oid),
             _ => self.catalog.relation(schema_id, name).and_then(|relation| match relation {
                 RelationRef::Table(id) | RelationRef::Sequence(id) => Some(id),
                 RelationRef::Index { index, .. } => Some(index),

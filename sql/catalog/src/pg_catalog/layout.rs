@@ -3,10 +3,15 @@
 //! `layout.tsv` holds a line for each table of PostgreSQL 15: OID, schema, name, kind (`r` table, `v` view), columns with
 //! types. Types that Meridian lacks stand there as the nearest one it has (`pg_node_tree` as text, `information_schema`'s
 //! domains as what they are domains of). OIDs from 14000 are not in PostgreSQL's own catalog.
+//!
+//! `layout18.tsv` has the same form. It lists the tables that are new in PostgreSQL 18, or have other columns there. A table
+//! thus has one or two *layouts*, each a [`SystemTable`] with the same OID. A statement gets the layout of its session's
+//! version, and a stored definition the one that it was created with.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use sql_context::PostgresVersion;
 use sql_types::PgType;
 
 use crate::Extension;
@@ -33,9 +38,26 @@ pub struct SystemTable {
     pub kind: char,
     /// The columns, in order.
     pub columns: Vec<SystemColumn>,
+    /// The first version that has this layout.
+    pub since: PostgresVersion,
 }
 
 impl SystemTable {
+    /// All layouts of this table, the oldest first.
+    pub fn layouts(&self) -> &'static [SystemTable] {
+        &LAYOUTS[&self.oid]
+    }
+
+    /// This table's layout in a version, if that has the table.
+    pub fn in_version(&self, version: PostgresVersion) -> Option<&'static SystemTable> {
+        self.layouts().iter().rfind(|layout| layout.since <= version)
+    }
+
+    /// The position of a column.
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.columns.iter().position(|column| column.name == name)
+    }
+
     /// Whether a user's relation of the same name hides it. That holds for those that PostgreSQL's `pg_catalog` lacks.
     pub fn is_searched_last(&self) -> bool {
         const FIRST_OWN_OID: u32 = 14_000;
@@ -82,41 +104,64 @@ impl SystemTable {
     }
 }
 
-static TABLES: LazyLock<BTreeMap<&'static str, BTreeMap<&'static str, SystemTable>>> = LazyLock::new(|| {
+const FILES: [(PostgresVersion, &str); 2] =
+    [(PostgresVersion::V15, include_str!("layout.tsv")), (PostgresVersion::V18, include_str!("layout18.tsv"))];
+
+/// The layouts of each table, by its OID.
+static LAYOUTS: LazyLock<BTreeMap<u32, Vec<SystemTable>>> = LazyLock::new(|| {
+    let _suspended = sql_error::checkpoint::suspend();
+    let mut layouts: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for table in FILES.into_iter().flat_map(|(since, file)| file.lines().map(move |line| parse(line, since))) {
+        layouts.entry(table.oid).or_default().push(table);
+    }
+    layouts
+});
+
+/// The oldest layout of each table, by schema and name.
+static TABLES: LazyLock<BTreeMap<&'static str, BTreeMap<&'static str, &'static SystemTable>>> = LazyLock::new(|| {
     let _suspended = sql_error::checkpoint::suspend();
     let mut schemas: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for table in include_str!("layout.tsv").lines().map(parse) {
+    for table in LAYOUTS.values().map(|layouts| &layouts[0]) {
         schemas.entry(table.schema).or_default().insert(table.name, table);
     }
     schemas
 });
 
-static BY_OID: LazyLock<BTreeMap<u32, &'static SystemTable>> =
-    LazyLock::new(|| tables().map(|table| (table.oid, table)).collect());
-
-/// The system table of that schema and name.
+/// The system table of that schema and name in PostgreSQL 15.
 pub fn table(schema: &str, name: &str) -> Option<&'static SystemTable> {
-    TABLES.get(schema)?.get(name)
+    table_in(PostgresVersion::V15, schema, name)
 }
 
-/// The system table with that OID.
+/// The system table of that schema and name in a version.
+pub fn table_in(version: PostgresVersion, schema: &str, name: &str) -> Option<&'static SystemTable> {
+    TABLES.get(schema)?.get(name)?.in_version(version)
+}
+
+/// The layout that a stored definition reads. The column names that the definition has recorded identify it.
+pub fn stored_table(schema: &str, name: &str, columns: &[String]) -> Option<&'static SystemTable> {
+    let oldest = *TABLES.get(schema)?.get(name)?;
+    let is_recorded = |layout: &&SystemTable| columns.iter().eq(layout.columns.iter().map(|column| column.name));
+    Some(oldest.layouts().iter().find(is_recorded).unwrap_or(oldest))
+}
+
+/// The oldest layout of the system table with that OID.
 pub fn table_by_oid(oid: u32) -> Option<&'static SystemTable> {
-    BY_OID.get(&oid).copied()
+    LAYOUTS.get(&oid)?.first()
 }
 
-/// Every system table, by schema and name.
+/// Every layout of every system table, by schema and name.
 pub fn tables() -> impl Iterator<Item = &'static SystemTable> {
-    TABLES.values().flat_map(BTreeMap::values)
+    TABLES.values().flat_map(BTreeMap::values).flat_map(|table| table.layouts())
 }
 
-fn parse(line: &'static str) -> SystemTable {
+fn parse(line: &'static str, since: PostgresVersion) -> SystemTable {
     let mut fields = line.split('\t');
     let mut next = || fields.next().expect("layout.tsv has five fields a line");
     let oid = next().parse().expect("layout.tsv starts each line with an OID");
     let (schema, name) = (next(), next());
     let kind = next().chars().next().expect("layout.tsv gives a kind");
     let columns = next().split(',').map(column).collect();
-    SystemTable { oid, schema, name, kind, columns }
+    SystemTable { oid, schema, name, kind, columns, since }
 }
 
 fn column(text: &'static str) -> SystemColumn {

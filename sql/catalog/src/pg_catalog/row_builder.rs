@@ -6,8 +6,11 @@ use sql_types::{Datum, PgType};
 use super::SystemTable;
 
 /// Builds rows from `N` named columns. The other columns are NULL, or zero in the fixed-width columns of a catalog.
+///
+/// One builder serves all layouts of a table. It drops the values of columns that only another layout has, and narrows an
+/// `int4` where this layout has an `int2`.
 pub struct Rows<const N: usize> {
-    positions: [usize; N],
+    columns: [Option<(usize, PgType)>; N],
     blank: Row,
     rows: Vec<Row>,
 }
@@ -15,20 +18,16 @@ pub struct Rows<const N: usize> {
 impl<const N: usize> Rows<N> {
     /// No rows yet; `names` are the columns that will be given.
     pub fn new(table: &SystemTable, names: [&str; N]) -> Self {
-        let positions = names.map(|name| {
-            let found = table.columns.iter().position(|column| column.name == name);
-            found.expect("the makers of rows name columns of their table")
-        });
+        let columns = names.map(|name| locate(table, name));
         let catalog = table.kind == 'r' && table.schema == "pg_catalog";
         let blank = table.columns.iter().map(|column| if catalog { blank(column.ty) } else { Datum::Null }).collect();
-        Rows { positions, blank, rows: Vec::new() }
+        Rows { columns, blank, rows: Vec::new() }
     }
 
     /// Sets further columns, which have one value in all rows.
     pub fn with_fixed<const M: usize>(mut self, table: &SystemTable, values: [(&str, Datum); M]) -> Self {
         for (name, value) in values {
-            let position = table.columns.iter().position(|column| column.name == name);
-            self.blank[position.expect("the makers of rows name columns of their table")] = value;
+            put(&mut self.blank, locate(table, name), value);
         }
         self
     }
@@ -36,8 +35,8 @@ impl<const N: usize> Rows<N> {
     /// Adds a row.
     pub fn push(&mut self, values: [Datum; N]) {
         let mut row = self.blank.clone();
-        for (position, value) in self.positions.iter().zip(values) {
-            row[*position] = value;
+        for (column, value) in self.columns.into_iter().zip(values) {
+            put(&mut row, column, value);
         }
         self.rows.push(row);
     }
@@ -46,6 +45,25 @@ impl<const N: usize> Rows<N> {
     pub fn finish(self) -> Vec<Row> {
         self.rows
     }
+}
+
+/// The position and type of a column, unless only another layout has it.
+fn locate(table: &SystemTable, name: &str) -> Option<(usize, PgType)> {
+    let position = table.position(name);
+    assert!(
+        position.is_some() || table.layouts().iter().any(|other| other.position(name).is_some()),
+        "{} has no column {name}",
+        table.name
+    );
+    position.map(|position| (position, table.columns[position].ty))
+}
+
+fn put(row: &mut Row, column: Option<(usize, PgType)>, value: Datum) {
+    let Some((position, ty)) = column else { return };
+    row[position] = match value {
+        Datum::Int4(wide) if ty == PgType::Int2 => Datum::Int2(i16::try_from(wide).unwrap_or(i16::MAX)),
+        value => value,
+    };
 }
 
 /// What a fixed column of a catalog holds where there is nothing to say.

@@ -31,7 +31,7 @@ pub(super) fn column_type(tree: &Tree, catalog: &Catalog, column: ColumnRef) -> 
     match &range.kind {
         RangeKind::Relation { id, .. } => Some(catalog.table(*id)?.column_by_id(column.column)?.full_type()),
         RangeKind::System { schema, name } => {
-            let mut columns = pg_catalog::table(schema, name)?.columns.iter();
+            let mut columns = pg_catalog::stored_table(schema, name, &range.columns)?.columns.iter();
             Some(columns.find(|known| known.name == range.columns[index])?.ty.into())
         }
         RangeKind::Subquery { query, .. } => output_type(tree, *query, index),

@@ -2,7 +2,7 @@
 
 use sql_catalog::definition::{Callee, Join, JoinKind, NodeId, NodeKind, RangeId, RangeKind, Sample};
 use sql_catalog::pg_catalog::context::Relation;
-use sql_catalog::pg_catalog::table;
+use sql_catalog::pg_catalog::{stored_table, table};
 use sql_context::names::quote_identifier;
 use sql_error::stack::level;
 
@@ -27,7 +27,7 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
         {
             format!("{}.{name}", quote_identifier(scope.context.schema_name_of(home).unwrap_or_default()))
         }
-        RangeKind::System { schema, name } => relation(scope, table(schema, name).map(Relation::System)),
+        RangeKind::System { schema, name } => relation(scope, stored_table(schema, name, &scope.tree[id].columns).map(Relation::System)),
         RangeKind::Cte(name) => quote_identifier(name),
         RangeKind::Subquery { query, is_lateral } => {
             format!("{}({})", when(*is_lateral, "LATERAL "), (scope.print_query)(inner, *query, true))

@@ -3,7 +3,7 @@
 use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
-use sql_context::Row;
+use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType, Type, to_text};
 
 use super::roles::acl;
@@ -117,7 +117,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
             Datum::Int2(attribute.ty.base.typlen()),
             int2(attribute.number),
             Datum::Int4(declared_typmod(&attribute.ty)),
-            Datum::Int4(attribute.tuning.and_then(|tuning| tuning.statistics_target).map_or(-1, i32::from)),
+            statistics_target(table, attribute.tuning.and_then(|tuning| tuning.statistics_target).map(i32::from)),
             Datum::Int4(-1),
             array_dimensions(declared, attribute.dimensions),
             Datum::Bool(by_value),
@@ -145,6 +145,9 @@ fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec
         table,
         ["attrelid", "attname", "attnum", "atttypmod", "attalign", "attstorage", "attisdropped", "attislocal"],
     );
+    if table.since >= PostgresVersion::V18 {
+        rows = rows.with_fixed(table, [("attstattarget", Datum::Null)]);
+    }
     for user in selection.tables(context) {
         let last = listed_columns(context, user).map(|column| column.id).max().unwrap_or(0);
         for id in (1..last)
@@ -198,6 +201,11 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         );
     }
     all
+}
+
+/// `attstattarget` or `stxstattarget`. The default is -1 in version 15, and NULL in 18.
+pub(super) fn statistics_target(table: &SystemTable, target: Option<i32>) -> Datum {
+    target.or((table.since == PostgresVersion::V15).then_some(-1)).map_or(Datum::Null, Datum::Int4)
 }
 
 /// `attndims` or `typndims`.

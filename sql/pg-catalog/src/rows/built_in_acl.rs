@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use sql_catalog::pg_catalog::BuiltInFunction;
 use sql_catalog::{BuiltIn, FIRST_USER_ID, INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
-use sql_context::Row;
+use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
 use super::roles::acl;
@@ -24,7 +24,7 @@ pub(super) fn fill(table: &SystemTable, context: &Context, rows: &mut [Cow<'stat
         let object = match table.name {
             _ if id >= FIRST_USER_ID => continue,
             "pg_class" if layout::table_by_oid(id).is_some() => BuiltIn::Relation(id),
-            "pg_attribute" => BuiltIn::Column(id, number),
+            "pg_attribute" => column(context, id, number),
             "pg_namespace" if matches!(id, PG_CATALOG_OID | INFORMATION_SCHEMA_OID) => BuiltIn::Schema(id),
             "pg_language" => BuiltIn::Language(id),
             "pg_type" => BuiltIn::Type(id),
@@ -42,6 +42,14 @@ pub(super) fn fill(table: &SystemTable, context: &Context, rows: &mut [Cow<'stat
         }
         row.to_mut()[acl_column] = previous.1.clone();
     }
+}
+
+/// The column of a system table that has this number in the session's version.
+fn column(context: &Context, id: u32, number: u32) -> BuiltIn {
+    let layout = layout::table_by_oid(id).and_then(|table| table.in_version(context.version()));
+    let renumbered = layout.filter(|layout| layout.since > PostgresVersion::V15);
+    let found = renumbered.and_then(|layout| BuiltIn::columns_of(layout).into_iter().nth(number.checked_sub(1)? as usize));
+    found.unwrap_or(BuiltIn::Column(id, number))
 }
 
 /// pg_dump writes the difference between these ACLs and the current ones.

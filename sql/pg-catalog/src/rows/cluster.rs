@@ -45,6 +45,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "datcollate",
             "datctype",
             "daticulocale",
+            "datlocale",
             "datcollversion",
             "datacl",
         ],
@@ -62,6 +63,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(DEFAULT_TABLESPACE),
             text(database.locale.collate.as_str()),
             text(database.locale.ctype.as_str()),
+            super::optional(database.locale.icu.as_deref()),
             super::optional(database.locale.icu.as_deref()),
             super::optional(database.locale.version()),
             acl(context, &database.acl),
@@ -142,7 +144,7 @@ pub fn pg_stat_activity(
 pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
-        ["name", "statement", "parameter_types", "from_sql", "prepare_time", "generic_plans", "custom_plans"],
+        ["name", "statement", "parameter_types", "result_types", "from_sql", "prepare_time", "generic_plans", "custom_plans"],
     );
     for (name, prepared) in &context.session.activity.state.lock().prepared {
         let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());
@@ -150,6 +152,9 @@ pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> 
             text(name.as_str()),
             text(&*sql_parser::without_connection_url(&prepared.sql)),
             types,
+            prepared.columns.as_ref().map_or(Datum::Null, |columns| {
+                Datum::array(PgType::Regtype, columns.iter().map(|column| oid(column.ty.oid())).collect())
+            }),
             Datum::Bool(prepared.is_from_sql),
             prepared.prepared_micros.map_or(Datum::Null, Datum::TimestampTz),
             Datum::Int8(prepared.plans.generic.load(Ordering::Relaxed)),
@@ -174,6 +179,21 @@ pub fn pg_prepared_xacts(
             context.catalog.role(entry.owner).map_or(Datum::Null, |role| text(role.name.as_str())),
             context.catalog.database_by_id(entry.database_id).map_or(Datum::Null, |found| text(found.name.as_str())),
         ]);
+    }
+    rows.finish()
+}
+
+/// The events that `pg_stat_activity` can show.
+pub(super) fn pg_wait_events(table: &SystemTable, _: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["type", "name", "description"]);
+    for event in [
+        ["Client", "ClientRead", "Waiting for the client's next message"],
+        ["Lock", "advisory", "Waiting for an advisory lock"],
+        ["Lock", "object", "Waiting for a lock on a catalog object"],
+        ["Lock", "relation", "Waiting for a table lock"],
+        ["Lock", "tuple", "Waiting for a row lock"],
+    ] {
+        rows.push(event.map(text));
     }
     rows.finish()
 }

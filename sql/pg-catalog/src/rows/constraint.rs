@@ -43,7 +43,7 @@ const TOLD: [&str; 25] = [
 pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let numbers = |ids: Vec<usize>| Datum::array(PgType::Int2, ids.into_iter().map(int2).collect());
     let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
-    let mut rows = Rows::new(table, TOLD);
+    let mut rows = Rows::new(table, TOLD).with_fixed(table, [("conenforced", super::TRUE)]);
     for user in selection.tables(context) {
         for (id, name, when) in user.constraints().filter(|(id, ..)| !user.is_provisional(*id)) {
             let index = shown_indexes(user).find(|index| index.id == id);

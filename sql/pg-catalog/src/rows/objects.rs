@@ -18,8 +18,8 @@ const UTF8: i32 = 6;
 
 /// The rows of the built-in objects, if the table lists such objects.
 pub(super) fn built_in_rows(table: &SystemTable) -> Option<&'static [Row]> {
-    static ROWS: [OnceLock<Vec<Row>>; 4] = [const { OnceLock::new() }; 4];
-    let rows = &ROWS[TABLES.iter().position(|name| *name == table.name)?];
+    static ROWS: [[OnceLock<Vec<Row>>; 2]; 4] = [const { [const { OnceLock::new() }; 2] }; 4];
+    let rows = &ROWS[TABLES.iter().position(|name| *name == table.name)?][table.since as usize];
     Some(rows.get_or_init(|| Catalog::built_in_objects().flat_map(|object| rows_of(table, object)).collect()))
 }
 
@@ -29,7 +29,13 @@ pub(super) fn user_rows(table: &SystemTable, context: &Context) -> Vec<Row> {
 
 fn rows_of(table: &SystemTable, object: &SchemaObject) -> Vec<Row> {
     let rest = match (table.name, &object.definition) {
-        ("pg_collation", ObjectDefinition::Collation(collation)) => collation_columns(object.id, collation),
+        ("pg_collation", ObjectDefinition::Collation(collation)) => {
+            let mut columns = collation_columns(object.id, collation);
+            if table.position("collicurules").is_some() {
+                columns.insert(columns.len() - 1, Datum::Null);
+            }
+            columns
+        }
         ("pg_ts_config", ObjectDefinition::Configuration(_)) => vec![oid(DEFAULT_PARSER)],
         ("pg_ts_dict", ObjectDefinition::Dictionary(dictionary)) => {
             let options = Vec::from_iter(dictionary.options.iter().map(|(name, value)| format!("{name} = '{value}'")));

@@ -135,10 +135,13 @@ pub(super) fn pg_group(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 pub(super) fn pg_auth_members(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["roleid", "member", "grantor", "admin_option"]);
+    let mut rows = Rows::new(table, ["oid", "roleid", "member", "grantor", "admin_option", "inherit_option", "set_option"]);
     for member in context.catalog.roles() {
         for of in &member.memberships {
-            rows.push([oid(of.role), oid(member.id), oid(of.grantor), Datum::Bool(of.is_admin)]);
+            // Nothing stores a membership's OID, so it is derived from the two roles.
+            let id = 0x8000_0000 | ((member.id << 15) ^ of.role);
+            let [admin, inherit, set] = [of.is_admin, member.inherits, true].map(Datum::Bool);
+            rows.push([oid(id), oid(of.role), oid(member.id), oid(of.grantor), admin, inherit, set]);
         }
     }
     rows.finish()

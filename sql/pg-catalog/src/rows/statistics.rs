@@ -135,9 +135,9 @@ fn distinct_values(column: &ColumnDescriptor, found: &ColumnStatistics, rows: u6
     Datum::Float4(declared.unwrap_or(if distinct > all / 10.0 { -distinct / all } else { distinct }) as f32)
 }
 
-pub(super) fn pg_statistic_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
+pub(super) fn pg_statistic_ext(system: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["oid", "stxrelid", "stxname", "stxnamespace", "stxowner", "stxstattarget", "stxkeys", "stxkind"];
-    let mut rows = Rows::new(table, names);
+    let mut rows = Rows::new(system, names);
     for (table, object) in context.statistics_objects() {
         rows.push([
             oid(object.id),
@@ -145,7 +145,7 @@ pub(super) fn pg_statistic_ext(table: &SystemTable, context: &Context) -> Vec<Ro
             text(&object.name),
             oid(table.schema_id),
             oid(table.owner),
-            Datum::Int4(-1),
+            super::attribute::statistics_target(system, None),
             Datum::vector(PgType::Int2, object.columns.iter().map(|id| int2(*id as usize)).collect()),
             kinds(object),
         ]);

@@ -169,7 +169,8 @@ pub(super) fn pg_range(table: &SystemTable, context: &Context) -> Vec<Row> {
 pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["oid", "conname", "connamespace", "contype", "convalidated", "contypid", "conislocal", "conbin"];
     let mut rows = Rows::new(table, names)
-        .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))));
+        .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))))
+        .with_fixed(table, [("conenforced", TRUE)]);
     for ty in context.types() {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
             let (name, is_valid, condition) = (

@@ -61,6 +61,7 @@ impl Entry {
 
         let shown = PreparedStatement {
             params: self.prepared.params.clone(),
+            columns: self.prepared.columns.clone(),
             prepared_micros: self.prepared_micros,
             plans: self.prepared.plans.clone(),
             is_from_sql: self.prepared.statement.verb() == "PREPARE",

@@ -103,9 +103,10 @@ impl Catalog {
             return false;
         }
 
+        let version = session.settings.postgres_version();
         let is_installed = |extension: &str| self.extension(session.database_id, extension).is_some();
         let listed = session.search_path.iter().map(String::as_str).filter(|schema| *schema == "information_schema");
-        let system = listed.chain(["pg_catalog"]).find_map(|schema| layout::table(schema, name));
+        let system = listed.chain(["pg_catalog"]).find_map(|schema| layout::table_in(version, schema, name));
         system.filter(|table| table.extension().is_none_or(is_installed)).is_some_and(|table| {
             !self.may_hide_relation(&self.name_rules(session).within(routine_id), schema_id, name, table.schema)
         })

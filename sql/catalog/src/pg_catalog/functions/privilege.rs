@@ -182,11 +182,12 @@ fn on_built_in(context: &Context, roles: &EnabledRoles, objects: &[BuiltIn], kin
 
 /// On the given column of a system table, or on any.
 fn on_system_columns(context: &Context, roles: &EnabledRoles, id: u32, column: &[Datum], list: &Datum) -> Answer {
-    let Some(table) = layout::table_by_oid(id) else { return Ok(Datum::Null) };
-    let mut columns = BuiltIn::Relation(id).columns();
-    columns.retain(|(own, object)| match column {
-        [Datum::Text(name)] => name.as_str() == *own,
-        [_] => oid_argument(column, 0).is_some_and(|number| *object == BuiltIn::Column(id, number)),
+    let table = layout::table_by_oid(id).and_then(|table| table.in_version(context.version()));
+    let Some(table) = table else { return Ok(Datum::Null) };
+    let mut columns = Vec::from_iter(BuiltIn::columns_of(table).into_iter().enumerate());
+    columns.retain(|(position, _)| match column {
+        [Datum::Text(name)] => name.as_str() == table.columns[*position].name,
+        [_] => oid_argument(column, 0).is_some_and(|number| number as usize == position + 1),
         _ => true,
     });
 
