@@ -31,7 +31,7 @@ pub struct NodeRequest {
     /// Which one. `None` comes only from a newer or broken peer.
     #[prost(
         oneof = "NodeRequestKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24, 25, 35, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24, 25, 35, 40, 41"
     )]
     pub kind: Option<NodeRequestKind>,
     /// Whether to answer with [`NodeAnswer::spans`]. Only a hint: nodes of cluster version 5 ignore it.
@@ -121,6 +121,9 @@ pub enum NodeRequestKind {
     /// cluster version 6.
     #[prost(message, tag = "25")]
     ClosedDelta(ClosedDelta),
+    /// [`Init`](Self::Init), with [`Settings::cluster_defaults`](crate::Settings::cluster_defaults). The previous release refuses it.
+    #[prost(string, tag = "41")]
+    InitWithDefaults(String),
 }
 
 /// An answer from node to node.

@@ -165,8 +165,8 @@ pub enum Begin {
     JoinOrBootstrap {
         /// Addresses of other nodes.
         join: Vec<String>,
-        /// Fires when this node shall found the cluster.
-        bootstrap: oneshot::Receiver<()>,
+        /// Fires when this node shall found the cluster, with its [`Settings::cluster_defaults`](crate::Settings::cluster_defaults).
+        bootstrap: oneshot::Receiver<String>,
     },
 }
 

@@ -35,7 +35,7 @@ fn request_words(kind: &NodeRequestKind) -> String {
         NodeRequestKind::Announce(announce) => format!("here is node {}", announce.node.node_id),
         NodeRequestKind::Removed(removed) => format!("range {} was changed", removed.descriptor.range_id),
         NodeRequestKind::Measure(measure) => format!("how large is range {}?", measure.range_id),
-        NodeRequestKind::Init(_) => "found a cluster".to_owned(),
+        NodeRequestKind::Init(_) | NodeRequestKind::InitWithDefaults(_) => "found a cluster".to_owned(),
         NodeRequestKind::ReadClock(_) => "what does your clock say?".to_owned(),
         NodeRequestKind::CheckRange(check) => format!("compare the replicas of range {}", check.range_id),
         NodeRequestKind::AskCheck(ask) => {

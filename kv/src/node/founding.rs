@@ -86,7 +86,7 @@ fn first_ranges() -> [RangeDescriptor; 2] {
     })
 }
 
-/// The directory, the newest IDs in use, the replication factor and the cluster version.
+/// The directory, the newest IDs in use, the replication factor, the cluster version and the chosen defaults.
 fn first_rows(ranges: &[RangeDescriptor], settings: &Settings) -> Vec<(Bytes, Bytes)> {
     let newest_range = ranges.iter().map(|range| range.range_id).max().unwrap_or(0);
     let counters = [(NODE_ID_COUNTER, FOUNDER), (RANGE_ID_COUNTER, newest_range)];
@@ -97,8 +97,10 @@ fn first_rows(ranges: &[RangeDescriptor], settings: &Settings) -> Vec<(Bytes, By
     });
     let copies = settings.replication_target.to_string().into_bytes().into();
     let version = VersionRecord::at(settings.newest_version).encode_to_vec().into();
+    let defaults = Some(&settings.cluster_defaults).filter(|defaults| !defaults.is_empty());
     entries
         .chain(counters)
+        .chain(defaults.map(|defaults| (keys::cluster_defaults(), Bytes::copy_from_slice(defaults.as_bytes()))))
         .chain([(keys::setting(REPLICATION_FACTOR), copies), (keys::cluster_version(), version)])
         .collect()
 }

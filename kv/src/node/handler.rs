@@ -117,7 +117,9 @@ async fn answer(node: &Arc<Shared>, from: NodeId, kind: NodeRequestKind) -> Resu
             node.tasks.spawn("hibernate", async move { store.hibernate(at.range_id, at.index).await });
             NodeAnswerKind::Done(Pong {})
         }
-        NodeRequestKind::Init(_) => return Err("the node is part of a cluster already".to_owned()),
+        NodeRequestKind::Init(_) | NodeRequestKind::InitWithDefaults(_) => {
+            return Err("the node is part of a cluster already".to_owned());
+        }
     })
 }
 

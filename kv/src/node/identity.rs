@@ -83,12 +83,15 @@ async fn begin(config: &mut NodeConfig) -> Result<StoreIdentity, NodeError> {
         Begin::JoinOrBootstrap { join: addresses, bootstrap: told } => {
             let joined = tokio::select! {
                 biased;
-                Ok(()) = told => None,
-                joined = join(config, &addresses) => Some(joined),
+                Ok(defaults) = told => Err(defaults),
+                joined = join(config, &addresses) => Ok(joined),
             };
             match joined {
-                Some(joined) => adopt(config, joined),
-                None => bootstrap(config),
+                Ok(joined) => adopt(config, joined),
+                Err(defaults) => {
+                    config.settings.cluster_defaults = defaults;
+                    bootstrap(config)
+                }
             }
         }
     }

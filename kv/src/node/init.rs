@@ -75,7 +75,7 @@ struct InitHandler {
     transport: Weak<dyn Transport>,
     engine: Weak<dyn Engine>,
     /// Tells the node to found a cluster. `None` while a request is being handled, and after one has succeeded.
-    found: Mutex<Option<oneshot::Sender<()>>>,
+    found: Mutex<Option<oneshot::Sender<String>>>,
 }
 
 enum PeerState {
@@ -162,9 +162,12 @@ impl Handler for InitHandler {
         }
 
         let initializing = || format!("{INITIALIZING}{}", self.address);
-        if !matches!(request.kind, Some(NodeRequestKind::Init(_))) {
-            return Err(if self.found.lock().is_some() { UNINITIALIZED.to_owned() } else { initializing() });
-        }
+        let defaults = match request.kind {
+            Some(NodeRequestKind::Init(_)) => String::new(),
+            Some(NodeRequestKind::InitWithDefaults(defaults)) => defaults,
+            _ if self.found.lock().is_some() => return Err(UNINITIALIZED.to_owned()),
+            _ => return Err(initializing()),
+        };
 
         let found = self.found.lock().take().ok_or_else(initializing)?;
         if let Err(refusal) = self.check_peers().await {
@@ -172,7 +175,7 @@ impl Handler for InitHandler {
             return Err(refusal);
         }
         // The receiver is gone if the node has joined a cluster meanwhile.
-        found.send(()).map_err(|()| MEMBER.to_owned())?;
+        found.send(defaults).map_err(|_| MEMBER.to_owned())?;
         Ok(NodeAnswer::encode_kind(NodeAnswerKind::Done(Pong {})))
     }
 }

@@ -51,6 +51,7 @@ fn global_keys() {
     golden.bytes("setting", keys::setting("name"));
     golden.bytes("zones", keys::zones(U64));
     golden.bytes("cluster version", keys::cluster_version());
+    golden.bytes("cluster defaults", keys::cluster_defaults());
 
     for id in [0, 1, 127, 255, 256, 16_384, U64, u64::MAX] {
         let prefix = golden.bytes(&format!("index 2 of table {id}"), keys::index_prefix(id, 2));

@@ -74,7 +74,7 @@ fn node_rpcs() {
         ConfirmIdle(ClosedTimestamps::default()),
         Hibernate(Hibernate::default()), AwaitReplicas(AwaitReplicas::default()), Peer(blob()),
         AskClosed(AskClosed::default()), PushClosed(ClosedTimestamps::default()), SummarizeLiveness(TIMESTAMP),
-        ClosedDelta(ClosedDelta::default()),
+        ClosedDelta(ClosedDelta::default()), InitWithDefaults("a=b".to_owned()),
     };
     golden.oneof(|kind| NodeRequest { kind, is_traced: false }, variants);
 

@@ -235,6 +235,11 @@ pub fn cluster_version() -> Bytes {
     Bytes::from_static(&[SYSTEM, b'v'])
 }
 
+/// The [`cluster_defaults`](crate::settings::Settings::cluster_defaults) that the cluster was founded with, if any.
+pub fn cluster_defaults() -> Bytes {
+    Bytes::from_static(&[SYSTEM, b'w'])
+}
+
 /// The zone configurations that one owner has made.
 pub fn zones(owner: u64) -> Bytes {
     system(b'z', owner)

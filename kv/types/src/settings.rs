@@ -103,6 +103,8 @@ pub struct Settings {
     pub check_bytes_a_second: u64,
     /// The newest cluster version that the node supports. Simulated nodes lower it to act as the previous release.
     pub newest_version: ClusterVersion,
+    /// The session defaults of a cluster that this node founds, as lines of `name=value`. Only SQL interprets them.
+    pub cluster_defaults: String,
     /// How long all nodes must have run a newer binary before the upgrade is finalized automatically.
     pub finalize_after_ms: u64,
 }
@@ -149,6 +151,7 @@ impl Default for Settings {
             check_interval_ms: 86_400_000,
             check_bytes_a_second: 0,
             newest_version: ClusterVersion::NEWEST,
+            cluster_defaults: String::new(),
             finalize_after_ms: 15_000,
         }
     }

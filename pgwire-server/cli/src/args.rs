@@ -53,7 +53,7 @@ pub(super) enum Command {
     ///
     /// Pass --certs-dir or --insecure. With neither, the node starts without encryption, and only if all its addresses
     /// are on loopback and its store is known never to have run with certificates.
-    StartSingleNode(Start),
+    StartSingleNode(StartSingleNode),
     /// Start a node of a multi-node cluster.
     ///
     /// Give all nodes the same --join. For a new cluster, run `meridian init` against one of them once they are up.
@@ -62,7 +62,7 @@ pub(super) enum Command {
     /// (including --join) are on loopback and its store is known never to have run with certificates.
     Start(Start),
     /// Initialize a new cluster from nodes started with --join. Run it once.
-    Init(Host),
+    Init(Init),
     /// Load a CSV or Parquet file into a table.
     ///
     /// It loads all rows or none, and matches columns by name. It detects a CSV file's encoding, delimiter and header, and
@@ -82,6 +82,50 @@ pub(super) enum Command {
     /// Diagnostic and repair tools.
     #[command(subcommand)]
     Debug(DebugCommand),
+}
+
+/// `meridian start-single-node`
+#[derive(Debug, Args)]
+pub(super) struct StartSingleNode {
+    #[command(flatten)]
+    pub defaults: DefaultsFlag,
+    #[command(flatten)]
+    pub start: Start,
+}
+
+/// `meridian init`
+#[derive(Debug, Args)]
+pub(super) struct Init {
+    #[command(flatten)]
+    pub host: Host,
+    #[command(flatten)]
+    pub defaults: DefaultsFlag,
+}
+
+/// `--defaults`
+#[derive(Debug, Args)]
+pub(super) struct DefaultsFlag {
+    /// Session defaults of a new cluster. An existing cluster keeps its own; change those with ALTER ROLE ALL SET.
+    #[arg(long, value_name = "NAME", default_value = "meridian", value_enum)]
+    defaults: Defaults,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Defaults {
+    /// SERIALIZABLE, and the version number and catalogs of PostgreSQL 15.
+    Meridian,
+    /// READ COMMITTED, and the version number and catalogs of PostgreSQL 18.
+    Postgresql,
+}
+
+impl DefaultsFlag {
+    /// The value for [`kv::Settings::cluster_defaults`].
+    pub fn settings(&self) -> String {
+        match self.defaults {
+            Defaults::Meridian => String::new(),
+            Defaults::Postgresql => "default_transaction_isolation=read committed\npostgresql_version=18".to_owned(),
+        }
+    }
 }
 
 /// `meridian cert …`
@@ -284,6 +328,8 @@ pub(super) struct Demo {
     pub regions: Option<u16>,
     #[command(flatten)]
     pub topology: TopologyFlags,
+    #[command(flatten)]
+    pub defaults: DefaultsFlag,
     /// SQL port of the first node; the others take the next ones.
     #[arg(long, value_name = "PORT", default_value_t = 7432)]
     pub sql_port: u16,

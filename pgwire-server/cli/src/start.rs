@@ -9,7 +9,7 @@ use clock::{Adjtimex, KernelClock, TimeSource};
 use kv::node::error_bound;
 use tokio::sync::Notify;
 
-use super::args::{ClockError, Start};
+use super::args::{ClockError, Start, StartSingleNode};
 use super::signals::{self, stop_signal};
 use pgwire_server::access::Access;
 use pgwire_server::file_limit::raise_file_limit;
@@ -19,11 +19,14 @@ use pgwire_server::node::{
 };
 use pgwire_server::otlp::Collector;
 
-pub(super) fn run_single(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
+pub(super) fn run_single(
+    StartSingleNode { defaults, start }: StartSingleNode,
+    rocksdb: Option<OpenRocksDb>,
+) -> Result<()> {
     if !start.join.is_empty() {
         bail!("start-single-node does not accept --join: leave --join out, or use `meridian start`");
     }
-    run_node(start, Beginning::Bootstrap, rocksdb)
+    run_node(start, Beginning::Bootstrap, defaults.settings(), rocksdb)
 }
 
 pub(super) fn run(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
@@ -31,17 +34,18 @@ pub(super) fn run(start: Start, rocksdb: Option<OpenRocksDb>) -> Result<()> {
         bail!("--join is missing: name the RPC addresses of some nodes, or use `meridian start-single-node`");
     }
     let join = start.join.clone();
-    run_node(start, Beginning::Join(join), rocksdb)
+    run_node(start, Beginning::Join(join), String::new(), rocksdb)
 }
 
-fn run_node(start: Start, beginning: Beginning, rocksdb: Option<OpenRocksDb>) -> Result<()> {
+fn run_node(start: Start, beginning: Beginning, defaults: String, rocksdb: Option<OpenRocksDb>) -> Result<()> {
     let runtimes = Runtimes::start()?;
     // Before any file is read, so that no reload is missed.
     let reload_requests = signals::reload_requests(&runtimes)?;
     if let Some(directory) = &start.time_zone_dir {
         super::time_zones::install(directory).with_context(|| format!("--time-zone-dir {}", directory.display()))?;
     }
-    let options = options(start, beginning, reload_requests, rocksdb)?;
+    let mut options = options(start, beginning, reload_requests, rocksdb)?;
+    options.settings.cluster_defaults = defaults;
     super::permissions::protect_store(&options.data);
 
     let time = Arc::clone(&options.time);

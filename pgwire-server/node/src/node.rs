@@ -321,7 +321,8 @@ impl StartingNode {
         let (sql_listener, http_listener) = self.bind().await?;
         let (sql_addr, http_addr) = (sql_listener.address(), http_listener.address());
         let transport = self.seen_transport();
-        let settings = self.options.sql_settings(&self.storage, sql_addr);
+        let settings =
+            (self.options.sql_settings(&self.storage, sql_addr), self.options.settings.cluster_defaults.clone());
         // From here on those who watch the node hear what it waits for.
         let (metrics, waiting) = (self.start_metrics(), Waiting::default());
         let connections = self.clients.scope();
@@ -414,7 +415,7 @@ async fn start_sql(
     queries: &Tasks,
     random: &Random,
     memory: MemoryBudget,
-    settings: SqlSettings,
+    (settings, defaults): (SqlSettings, String),
 ) -> Result<(SqlNode, txn::SharedCounts)> {
     let is_unavailable = |error: &KvError| matches!(error, KvError::Unavailable(_) | KvError::Ambiguous(_));
     let registered = failure::until_available(|| time.register(kv), is_unavailable).await;
@@ -432,6 +433,7 @@ async fn start_sql(
             ..txn::Settings::default()
         },
     );
+    drop(clients.spawn("check --defaults", warn_of_ignored_defaults(database.clone(), defaults)));
     let counts = database.counts();
     let config = || SqlNodeConfig {
         database: database.clone(),
@@ -444,6 +446,19 @@ async fn start_sql(
     };
     let sql = failure::until_available(|| SqlNode::start(config()), failure::is_transient);
     Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
+}
+
+/// `--defaults` applies only when a cluster is founded.
+async fn warn_of_ignored_defaults(database: txn::Database, asked: String) {
+    if !asked.is_empty()
+        && let Ok(transaction) = database.begin(txn::TxnOptions::default())
+    {
+        let founded = transaction.get(kv::keys::cluster_defaults(), txn::LockStrength::None).await;
+        transaction.rollback().await;
+        if founded.is_ok_and(|founded| founded.as_deref() != Some(asked.as_bytes())) {
+            tracing::warn!("ignoring --defaults, because the cluster exists already: use ALTER ROLE ALL SET");
+        }
+    }
 }
 
 /// What the node's first life begins with; one that is to join can be told to found a cluster instead.

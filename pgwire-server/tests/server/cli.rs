@@ -121,6 +121,41 @@ async fn a_cluster_starts_without_flags_and_client_commands_accept_insecure() ->
     Ok(())
 }
 
+#[tokio::test]
+async fn postgresql_defaults_are_chosen_when_the_cluster_is_founded() -> Result<()> {
+    const FLAG: &str = "--defaults=postgresql";
+    let defaults = async |node: &Node| -> Result<String> {
+        let query = "SELECT current_setting('transaction_isolation') || ', ' || current_setting('server_version')";
+        Ok(node.connect().await?.query_one(query, &[]).await?.get(0))
+    };
+
+    let data = TempDir::new()?;
+    let node = Node::start_with(data.path(), &["start-single-node", "--insecure", FLAG]).await?;
+    assert_eq!(defaults(&node).await?, "read committed, 18.0");
+    node.connect().await?.batch_execute("ALTER ROLE ALL RESET postgresql_version").await?;
+    node.stop().await?;
+    let node = Node::start_with(data.path(), &["start-single-node", "--insecure", FLAG]).await?;
+    assert_eq!(defaults(&node).await?, "read committed, 15.0");
+    node.stop().await?;
+
+    let data = TempDir::new()?;
+    Node::start(data.path()).await?.stop().await?;
+    let node = Node::start_with(data.path(), &["start-single-node", "--insecure", FLAG]).await?;
+    node.logged("ignoring --defaults").await?;
+    assert_eq!(defaults(&node).await?, "serializable, 15.0");
+    node.stop().await?;
+
+    let data = TempDir::new()?;
+    let [unused, ..] = free_ports::<3>();
+    let node = Node::launch(meridian(), data.path(), &["start", "--insecure", &format!("--join=127.0.0.1:{unused}")])?;
+    let host = node.rpc_address();
+    let initialized = async { while run(&["init", FLAG, "--host", &host]).await.is_err() {} };
+    timeout(TIMEOUT, initialized).await.context("`init` keeps failing")?;
+    let node = node.ready().await?;
+    assert_eq!(defaults(&node).await?, "read committed, 18.0");
+    node.stop().await
+}
+
 /// A node that is followed through its log, so it need not accept a plain SQL connection.
 struct Starting {
     process: Child,

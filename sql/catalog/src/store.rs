@@ -45,7 +45,22 @@ pub(super) async fn bootstrap(transaction: &Transaction) -> Result<(), SqlError>
     for descriptor in crate::template::template1() {
         put(transaction, &descriptor).await?;
     }
+    put_cluster_defaults(transaction).await?;
     write_counter(transaction, keys::version_key(), 1).await
+}
+
+/// Stores the defaults that the cluster was founded with as those of `ALTER ROLE ALL`, which can change them later.
+async fn put_cluster_defaults(transaction: &Transaction) -> Result<(), SqlError> {
+    let Some(defaults) = transaction.get(kv_types::keys::cluster_defaults(), LockStrength::None).await? else {
+        return Ok(());
+    };
+    let defaults = String::from_utf8_lossy(&defaults);
+    let settings = defaults.lines().filter_map(|line| line.split_once('='));
+
+    let superuser = crate::RoleDescriptor::built_in().find(|role| role.id == SUPERUSER_OID);
+    let mut superuser = superuser.ok_or_else(|| SqlError::internal("the bootstrap superuser is missing"))?;
+    superuser.settings_of_all = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    put(transaction, &Descriptor::Role(superuser)).await
 }
 
 /// Writes an object.

@@ -87,7 +87,7 @@ impl Cluster<'_> {
             files,
             locality,
             time: Arc::new(NodeTime::configured(topology.clock_error)),
-            settings: kv::Settings::default(),
+            settings: kv::Settings { cluster_defaults: demo.defaults.settings(), ..kv::Settings::default() },
             memory: MemoryBudget::of(machine_bytes() / topology.nodes),
             stalls: Arc::default(),
             drain_grace: Duration::ZERO,
