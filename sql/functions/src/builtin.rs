@@ -6,9 +6,10 @@ use sql_types::PgType;
 
 use super::registry::{Arg, Registry};
 use super::{
-    arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, hashes, json_build, json_parts,
-    json_path, json_records, jsonb, like, make, math, moments, networks, notations, ordered_set, ranges, regexp,
-    regions, series, specials, strings, system, system_columns, template, text_search, trigrams, uuids,
+    arrays, bits, conversions, degrees, digest, enums, extract, format, geometry, hashes, imported_statistics,
+    json_build, json_parts, json_path, json_records, jsonb, like, make, math, moments, networks, notations,
+    ordered_set, ranges, regexp, regions, series, specials, strings, system, system_columns, template, text_search,
+    trigrams, uuids,
 };
 
 pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
@@ -21,6 +22,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         system::register,
         crate::partition_tree::register,
         regions::register,
+        imported_statistics::register,
         crate::sort_keys::register,
         system_columns::register,
         hashes::register,

@@ -26,6 +26,7 @@ mod extract;
 mod format;
 mod geometry;
 mod hashes;
+mod imported_statistics;
 mod information_schema;
 mod json_build;
 mod json_parts;
