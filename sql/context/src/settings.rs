@@ -1,6 +1,6 @@
 //! A session's settings: which there are, what they take, and what they are now.
 //!
-//! Every setting that PostgreSQL 15 lets a session change is here with its type, unit and bounds, so that tools can set it and read it
+//! Every setting that PostgreSQL 15 or 18 lets a session change is here with its type, unit and bounds, so that tools can set it and read it
 //! back. Each is of one of four kinds, and its [`Definition`] says which:
 //!
 //! | kind | such as | a value that PostgreSQL takes |

@@ -110,7 +110,9 @@ pub fn statistics_view(table: &SystemTable, context: &Context) -> Option<(Reques
         "pg_stat_statements" | "pg_statement_statistics" => view(Request::Statements, statements::pg_stat_statements),
         "pg_stat_statements_info" => view(Request::StatementsInfo, statements::pg_stat_statements_info),
         "pg_stat_database" => view(Request::Databases, counters::pg_stat_database),
-        "pg_stat_bgwriter" | "pg_stat_archiver" | "pg_stat_checkpointer" => view(Request::Databases, counters::absent_process),
+        "pg_stat_bgwriter" | "pg_stat_archiver" | "pg_stat_checkpointer" => {
+            view(Request::Databases, counters::absent_process)
+        }
         "pg_stat_user_tables" | "pg_stat_all_tables" => view(relations, counters::pg_stat_tables),
         "pg_stat_user_indexes" | "pg_stat_all_indexes" => view(relations, counters::pg_stat_indexes),
         "pg_stat_user_functions" => view(relations, counters::pg_stat_functions),

@@ -101,7 +101,8 @@ impl<'a> Ddl<'a> {
         let is_new_view = |range: &Range| {
             let RangeKind::System { schema, name } = &range.kind else { return false };
             let layout = sql_catalog::pg_catalog::stored_table(schema, name, &range.columns);
-            NEW_VIEWS.contains(&&**name) || layout.is_some_and(|layout| layout.since > sql_context::PostgresVersion::V15)
+            NEW_VIEWS.contains(&&**name)
+                || layout.is_some_and(|layout| layout.since > sql_context::PostgresVersion::V15)
         };
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());

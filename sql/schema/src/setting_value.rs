@@ -1,5 +1,6 @@
 //! The names and values of settings, as SET and the SET clauses of DDL write them.
 
+use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{BuiltIn, Privileges};
 use sql_context::names::{is_name_list, quote_identifier};
@@ -9,6 +10,8 @@ use sql_parser::SettingChange;
 use sqlparser::ast::{self, Expr};
 
 use crate::context::Ddl;
+
+const NEW_SETTINGS: Feature = Feature::v6("storing a value for this setting");
 
 /// The normalized name, with its parts joined by dots.
 pub fn dotted_name(name: &ast::ObjectName) -> String {
@@ -48,8 +51,8 @@ pub(crate) fn parse_connection_limit(text: &str) -> Result<Option<u32>, SqlError
 pub(crate) fn applies_to_jobs(name: &str) -> bool {
     let limits_session = name.contains("transaction") || name.ends_with("_timeout") || names_user(name);
     // An older node may run the job, and would refuse a setting that it does not know.
-    let is_new = name == sql_context::PostgresVersion::SETTING;
-    definition(name).map_or(name.contains('.'), |known| known.context == "user" && !limits_session && !is_new)
+    definition(name)
+        .map_or(name.contains('.'), |known| known.context == "user" && !limits_session && !known.needs_version_6())
 }
 
 /// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.
@@ -72,6 +75,9 @@ pub(crate) fn change_settings(
             (shown_name(&dotted_name(name)), Some(ddl.host.show_setting(&dotted_name(name))?.to_owned()))
         }
     };
+    if value.is_some() && definition(&name).is_some_and(|known| known.needs_version_6()) {
+        ddl.node.cluster.require(NEW_SETTINGS)?;
+    }
     if name == "session_authorization" {
         return Err(SqlError::unsupported("keeping a value for session_authorization"));
     }

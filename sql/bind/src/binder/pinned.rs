@@ -217,7 +217,8 @@ impl Binder<'_> {
                 self.read(table, is_only, lock).map(Some)
             }
             RangeKind::System { schema, name } => {
-                let table = pg_catalog::stored_table(schema, name, &tree.ranges[index].columns).ok_or_else(|| missing("relation"))?;
+                let table = pg_catalog::stored_table(schema, name, &tree.ranges[index].columns)
+                    .ok_or_else(|| missing("relation"))?;
                 self.system_scan(table).map(Some)
             }
             _ => Ok(None),

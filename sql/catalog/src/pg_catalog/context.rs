@@ -11,7 +11,7 @@ mod user_types;
 use std::sync::Arc;
 
 use sql_context::names::{is_temporary_schema, quote_identifier, unaliased_schema};
-use sql_context::{PostgresVersion, ObjectClass, SessionView};
+use sql_context::{ObjectClass, PostgresVersion, SessionView};
 use sql_error::{SqlError, code};
 use sql_types::identifiers::{self, qualified_name};
 use sql_types::{Names, PgType};
@@ -164,7 +164,9 @@ impl Context {
             _ if let Some(view) = system.filter(|view| self.extension_schema(view) == Some(schema_id)) => {
                 Some(view.oid)
             }
-            INFORMATION_SCHEMA_OID => layout::table_in(self.version(), "information_schema", name).map(|table| table.oid),
+            INFORMATION_SCHEMA_OID => {
+                layout::table_in(self.version(), "information_schema", name).map(|table| table.oid)
+            }
             _ => self.catalog.relation(schema_id, name).and_then(|relation| match relation {
                 RelationRef::Table(id) | RelationRef::Sequence(id) => Some(id),
                 RelationRef::Index { index, .. } => Some(index),

@@ -30,13 +30,14 @@ pub fn pg_settings(table: &SystemTable, context: &Context) -> Vec<Row> {
         ],
     );
     let settings = &context.session.settings;
-    for known in sql_context::settings::definitions() {
+    for known in sql_context::settings::definitions().filter(|known| known.is_listed_in(context.version())) {
         if context.catalog.require_to_show(&context.session, known.name).is_err() {
             continue;
         }
 
         let (value, reset) = (settings.changed(known.name).unwrap_or(known.default), settings.reset_value(known.name));
         let source = match value {
+            _ if known.name.starts_with("server_version") => "default",
             _ if value != reset => "session",
             _ if let Some(source) = stored_source(context, known, value) => source,
             _ if value != known.default && known.context == "postmaster" => "command line",

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use sql_error::{SqlError, code};
 use sql_types::format_general;
 
+use super::PostgresVersion;
 use super::units::Unit;
 
 /// What a setting takes, in the words of `pg_settings`.
@@ -44,6 +45,32 @@ static DEFINITIONS: LazyLock<Vec<Definition>> = LazyLock::new(|| {
 /// What SHOW tells by name only.
 const UNLISTED: [&str; 5] =
     ["default_with_oids", "is_superuser", "role", "session_authorization", "ssl_renegotiation_limit"];
+
+/// The settings that PostgreSQL has added since version 15, and those that it has removed. All work under both versions.
+const ADDED_BY_18: &[&str] = &[
+    "allow_alter_system",
+    "createrole_self_grant",
+    "debug_logical_replication_streaming",
+    "debug_parallel_query",
+    "enable_distinct_reordering",
+    "enable_group_by_reordering",
+    "enable_presorted_aggregate",
+    "enable_self_join_elimination",
+    "event_triggers",
+    "extension_control_path",
+    "file_copy_method",
+    "icu_validation_level",
+    "io_combine_limit",
+    "log_lock_failures",
+    "md5_password_warnings",
+    "reserved_connections",
+    "scram_iterations",
+    "track_cost_delay_timing",
+    "vacuum_buffer_usage_limit",
+    "vacuum_max_eager_freeze_failure_rate",
+    "vacuum_truncate",
+];
+const REMOVED_BY_18: &[&str] = &["extension_destdir", "force_parallel_mode", "lc_collate", "lc_ctype"];
 
 /// The setting of a name, in any case.
 pub fn definition(name: &str) -> Option<&'static Definition> {
@@ -87,6 +114,19 @@ impl Definition {
             ("", _) => "Takes only values that mean what its default does.",
             (description, _) => description,
         }
+    }
+
+    /// Whether SHOW ALL and `pg_settings` list it under a version.
+    pub fn is_listed_in(&self, version: PostgresVersion) -> bool {
+        match version {
+            PostgresVersion::V15 => !ADDED_BY_18.contains(&self.name),
+            PostgresVersion::V18 => !REMOVED_BY_18.contains(&self.name),
+        }
+    }
+
+    /// Whether nodes of cluster version 5 would refuse it as unknown.
+    pub fn needs_version_6(&self) -> bool {
+        self.name == PostgresVersion::SETTING || ADDED_BY_18.contains(&self.name)
     }
 
     /// Whether it asks for behavior that Meridian lacks, such as more logging, as opposed to tuning performance.

@@ -27,7 +27,9 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
         {
             format!("{}.{name}", quote_identifier(scope.context.schema_name_of(home).unwrap_or_default()))
         }
-        RangeKind::System { schema, name } => relation(scope, stored_table(schema, name, &scope.tree[id].columns).map(Relation::System)),
+        RangeKind::System { schema, name } => {
+            relation(scope, stored_table(schema, name, &scope.tree[id].columns).map(Relation::System))
+        }
         RangeKind::Cte(name) => quote_identifier(name),
         RangeKind::Subquery { query, is_lateral } => {
             format!("{}({})", when(*is_lateral, "LATERAL "), (scope.print_query)(inner, *query, true))

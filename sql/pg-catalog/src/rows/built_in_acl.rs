@@ -48,7 +48,8 @@ pub(super) fn fill(table: &SystemTable, context: &Context, rows: &mut [Cow<'stat
 fn column(context: &Context, id: u32, number: u32) -> BuiltIn {
     let layout = layout::table_by_oid(id).and_then(|table| table.in_version(context.version()));
     let renumbered = layout.filter(|layout| layout.since > PostgresVersion::V15);
-    let found = renumbered.and_then(|layout| BuiltIn::columns_of(layout).into_iter().nth(number.checked_sub(1)? as usize));
+    let found =
+        renumbered.and_then(|layout| BuiltIn::columns_of(layout).into_iter().nth(number.checked_sub(1)? as usize));
     found.unwrap_or(BuiltIn::Column(id, number))
 }
 

@@ -144,7 +144,16 @@ pub fn pg_stat_activity(
 pub(super) fn pg_prepared_statements(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
-        ["name", "statement", "parameter_types", "result_types", "from_sql", "prepare_time", "generic_plans", "custom_plans"],
+        [
+            "name",
+            "statement",
+            "parameter_types",
+            "result_types",
+            "from_sql",
+            "prepare_time",
+            "generic_plans",
+            "custom_plans",
+        ],
     );
     for (name, prepared) in &context.session.activity.state.lock().prepared {
         let types = Datum::array(PgType::Regtype, prepared.params.iter().map(|ty| oid(ty.oid())).collect());

@@ -135,7 +135,8 @@ pub(super) fn pg_group(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 pub(super) fn pg_auth_members(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["oid", "roleid", "member", "grantor", "admin_option", "inherit_option", "set_option"]);
+    let mut rows =
+        Rows::new(table, ["oid", "roleid", "member", "grantor", "admin_option", "inherit_option", "set_option"]);
     for member in context.catalog.roles() {
         for of in &member.memberships {
             // Nothing stores a membership's OID, so it is derived from the two roles.

@@ -177,7 +177,10 @@ fn vacuum_values(name: &str) -> Option<Values> {
         "autovacuum_enabled" | "vacuum_truncate" => Boolean,
         "vacuum_index_cleanup" => BooleanOrAuto,
         "autovacuum_vacuum_threshold" => Integer(0, i32::MAX),
-        "autovacuum_vacuum_insert_threshold" | "log_autovacuum_min_duration" => Integer(-1, i32::MAX),
+        "vacuum_max_eager_freeze_failure_rate" => Real(0.0, 1.0),
+        "autovacuum_vacuum_max_threshold" | "autovacuum_vacuum_insert_threshold" | "log_autovacuum_min_duration" => {
+            Integer(-1, i32::MAX)
+        }
         "autovacuum_vacuum_scale_factor" | "autovacuum_vacuum_insert_scale_factor" | "autovacuum_vacuum_cost_delay" => {
             Real(0.0, 100.0)
         }

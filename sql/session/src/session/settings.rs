@@ -33,12 +33,17 @@ const REPORTED: &[&str] = &[
     "integer_datetimes",
     "IntervalStyle",
     "is_superuser",
+    "scram_iterations",
+    "search_path",
     "server_encoding",
     "server_version",
     "session_authorization",
     "standard_conforming_strings",
     "TimeZone",
 ];
+
+/// Those of them that version 15 does not report.
+const REPORTED_BY_18: &[&str] = &["scram_iterations", "search_path"];
 
 /// A session's settings.
 pub(super) struct Settings {
@@ -311,8 +316,11 @@ impl Settings {
     }
 
     fn report(&self, name: &str, changes: &mut Vec<(String, String)>) {
-        let name = if name == PostgresVersion::SETTING { "server_version" } else { name };
+        if name == PostgresVersion::SETTING {
+            return ["server_version"].iter().chain(REPORTED_BY_18).for_each(|name| self.report(name, changes));
+        }
         if REPORTED.contains(&name)
+            && (self.frequent().postgres_version >= PostgresVersion::V18 || !REPORTED_BY_18.contains(&name))
             && let Ok(value) = self.show(name)
         {
             changes.push((name.to_owned(), value.to_owned()));

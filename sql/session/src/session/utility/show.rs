@@ -77,8 +77,10 @@ impl Session {
                     Ok(vec![text(known.name), text(self.settings.show(known.name)?), text(known.description())])
                 };
                 let catalog = self.catalog();
-                let visible =
-                    definitions().filter(|known| catalog.require_to_show(self.settings.base(), known.name).is_ok());
+                let version = self.settings.frequent().postgres_version;
+                let visible = definitions()
+                    .filter(|known| known.is_listed_in(version))
+                    .filter(|known| catalog.require_to_show(self.settings.base(), known.name).is_ok());
                 visible.map(row).collect::<Result<_, SqlError>>()?
             }
             StatementKind::ShowSetting { name } => {
