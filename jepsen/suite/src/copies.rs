@@ -125,7 +125,10 @@ async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16)
     for path in &files {
         let random = Random::from_seed(first_seed).fork(&file_name(path));
         let selection = format!("--seed {first_seed} {}", path.display());
-        campaign.try_methods(&CorpusFile::read(path)?, methods, &random, &selection).await?;
+        // Dumps are made by pg_dump 15, which cannot express newer features.
+        let is_usable = |method: &Method| !(method.is_dump() && crate::corpus::needs_postgres_18(path));
+        let methods = Vec::from_iter(methods.iter().copied().filter(is_usable));
+        campaign.try_methods(&CorpusFile::read(path)?, &methods, &random, &selection).await?;
     }
     for seed in (0..programs).map(|number| first_seed.wrapping_add(number)) {
         for method in methods {

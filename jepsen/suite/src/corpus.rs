@@ -2,6 +2,7 @@
 //!
 //! Each file runs in a database of its own. Values are compared in their text forms, `NULL` and `(empty)` aside; errors by SQLSTATE.
 //! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
+//! Files named `pg18-*.slt` are verified on PostgreSQL 18, and the others on 15.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,12 +11,14 @@ use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use clap::Args;
 use jepsen_harness::cluster::{Cluster, connect, connect_to_database};
+use jepsen_harness::postgres::Server;
 use jepsen_workloads::client::STORED_TABLES;
 use shortcuts::Shortcut;
 use sqllogictest::{AsyncDB, Condition, DBOutput, DefaultColumnType, Record, Runner};
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use super::differential::{files_in, start_postgres};
+use super::postgres18;
 
 /// `jepsen corpus`
 #[derive(Clone, Debug, Args)]
@@ -57,12 +60,26 @@ pub async fn run_files(arguments: &CorpusArguments) -> Result<()> {
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "corpus").await?;
-    let theirs = run("postgresql", postgres.port()).await;
+    let theirs = run_selected("postgresql", postgres.port(), |file| !needs_postgres_18(file)).await?;
     postgres.stop().await;
 
-    let theirs = theirs?;
+    let newer = match postgres18::find() {
+        Some(bin) => {
+            let postgres = Server::start(&bin, &cluster.config().directory.join("corpus18"), 0).await?;
+            run_selected("postgresql", postgres.port(), needs_postgres_18).await?
+        }
+        None => {
+            println!("SKIPPED the files pg18-*.slt on PostgreSQL: {}", postgres18::MISSING);
+            0
+        }
+    };
+
     let ours = run("meridian", cluster.node(1).ports().sql).await?;
-    Ok(format!("records pass: {theirs} on postgresql, {ours} on meridian"))
+    Ok(format!("records pass: {theirs} on postgresql 15, {newer} on postgresql 18, {ours} on meridian"))
+}
+
+pub(super) fn needs_postgres_18(file: &Path) -> bool {
+    file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("pg18-"))
 }
 
 /// Runs the whole corpus on the fresh server at a loopback port, and returns the number of records that passed.
@@ -71,9 +88,13 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
 /// # Errors
 /// With every record that failed.
 pub async fn run(server: &str, port: u16) -> Result<usize> {
+    run_selected(server, port, |_| true).await
+}
+
+async fn run_selected(server: &str, port: u16, selects: fn(&Path) -> bool) -> Result<usize> {
     let mut count = 0;
     let mut failures = Vec::new();
-    for (number, file) in files_in("../sql/tests/corpus")?.iter().enumerate() {
+    for (number, file) in files_in("../sql/tests/corpus")?.iter().filter(|file| selects(file)).enumerate() {
         let ran = run_file(server, port, &format!("corpus_{number}"), file, |error| failures.push(error)).await;
         count += ran.with_context(|| format!("{} on {server}", file.display()))?;
     }

@@ -27,6 +27,7 @@ mod losses;
 mod memory;
 pub mod mixtures;
 mod notifications;
+mod postgres18;
 pub mod privileges;
 mod rebalance;
 mod recovery;
@@ -94,6 +95,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("random programs", |cluster, _| Box::pin(differential::check_programs(cluster))),
     ("isolation levels beside PostgreSQL's", |cluster, _| Box::pin(differential::isolation(cluster))),
     ("pg_dump and its restore", |cluster, _| Box::pin(dump::check(cluster))),
+    ("to PostgreSQL 18 and back", |_, _| Box::pin(postgres18::round_trip())),
     ("certificates and passwords", |cluster, _| Box::pin(secure::check(cluster))),
     ("the corpus of SQL", |cluster, _| Box::pin(corpus::check(cluster))),
     ("garbage on the ports", |cluster, _| Box::pin(hostile::garbage(cluster))),
