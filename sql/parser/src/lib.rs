@@ -10,7 +10,7 @@
 //!    truncates names to 63 bytes. No token is changed, moved or removed after that.
 //! 2. The `grammar` reads the tokens from left to right and never goes back, so its time is linear, and the token at which it stops is
 //!    the one that a syntax error names. `grammar/statement.rs` recognises every statement by its first words: **a new statement
-//!    begins there**.
+//!    begins there**, and states its [`Properties`].
 //! 3. The lexer and the grammar are Meridian's own. sqlparser supplies the syntax tree types, the token cursor (`Parser`) and a few
 //!    routines: CASE, constraint timing, ASC/DESC and DISCARD. Our `Dialect` only routes their subexpressions back to our grammar.
 //!    sqlparser's other routines are not used, because they accept reserved words and the syntax of other databases, and it has no
@@ -35,6 +35,7 @@ mod access_statement;
 mod annotations;
 mod backup_statement;
 mod call_sites;
+mod command;
 mod connection_statement;
 mod copy_statement;
 mod cursor_statement;
@@ -49,6 +50,7 @@ mod object_statement;
 mod parse;
 mod partition_clause;
 pub mod plpgsql;
+mod properties;
 mod redact;
 mod region_statement;
 mod routine_statement;
@@ -83,6 +85,7 @@ pub use parse::{
     with_standard_strings,
 };
 pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};
+pub use properties::{Control, LogLevel, Properties, Right};
 pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{Attribute, AttributeValue};

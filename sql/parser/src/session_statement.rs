@@ -55,3 +55,13 @@ pub enum Explained {
     Statement(Preparable),
     Execute(Execute),
 }
+
+impl Explain {
+    /// Whether it executes its statement. Of several ANALYZE options the last one counts.
+    pub fn analyzes(&self) -> bool {
+        let is_analyze = |name: &str| ["analyze", "analyse"].iter().any(|word| name.eq_ignore_ascii_case(word));
+        let Some(option) = self.options.iter().rfind(|option| is_analyze(&option.name.value)) else { return false };
+        let is_on = |value: &Expr| sql_context::settings::boolean("analyze", value.to_string().trim_matches('\''));
+        option.arg.as_ref().is_none_or(|value| is_on(value).unwrap_or(false))
+    }
+}

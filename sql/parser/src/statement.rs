@@ -11,6 +11,7 @@ use crate::annotations::Annotations;
 use crate::copy_statement::CopyStatement;
 use crate::cursor_statement::{CursorOptions, CursorStatement};
 use crate::dml::{Body, Command, Dml, Preparable};
+use crate::properties::Control;
 use crate::session_statement::{Execute, Explain, Set, TransactionMode};
 use crate::visit::{Step, walk};
 
@@ -310,11 +311,6 @@ impl Statement {
         Statement { kind: Arc::new(Deep::new(self.levels(), StatementKind::Cursor(declare))), ..self }
     }
 
-    /// Whether it is CALL or DO, whose routine may end the transaction.
-    pub fn runs_procedure(&self) -> bool {
-        matches!(&**self.kind, StatementKind::Do { .. } | StatementKind::Sql(ast::Statement::Call(_)))
-    }
-
     /// The query of an INSERT or CREATE TABLE AS, if it has `AS OF SYSTEM TIME`. The clause applies only to that query.
     pub fn historical_source(&self) -> Option<&ast::Query> {
         self.as_of.as_ref()?;
@@ -333,72 +329,35 @@ impl Statement {
 
     /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.
     pub fn ends_transaction(&self) -> bool {
-        matches!(
-            &**self.kind,
-            StatementKind::Sql(ast::Statement::Commit { .. } | ast::Statement::Rollback { .. })
-                | StatementKind::TwoPhase { action: TwoPhaseAction::Prepare, .. }
-        )
-    }
-
-    /// Its first word, in capitals, for messages.
-    pub fn verb(&self) -> String {
-        self.sql.split_whitespace().next().unwrap_or_default().to_uppercase()
-    }
-
-    /// Its first words, in capitals: the verb, and after CREATE, ALTER and DROP what it is about.
-    pub fn verbs(&self) -> String {
-        let words: Vec<String> = self.sql.split_whitespace().map(str::to_uppercase).collect();
-        let verb = words.first().cloned().unwrap_or_default();
-        if !matches!(verb.as_str(), "CREATE" | "ALTER" | "DROP") {
-            return verb;
-        }
-        let about = words[1..].iter().take_while(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic()));
-        let about: Vec<&str> = about.map(String::as_str).filter(|word| !matches!(*word, "OR" | "REPLACE")).collect();
-        format!("{verb} {}", about.first().copied().unwrap_or_default())
-    }
-
-    /// Whether executing it once more in a new transaction does the same: everything but COPY, whose data is gone.
-    pub fn can_be_repeated(&self) -> bool {
-        !matches!(**self.kind, StatementKind::Copy(_))
+        self.properties().control == Some(Control::End)
     }
 
     /// Whether it is SET TRANSACTION.
     pub fn sets_transaction(&self) -> bool {
-        matches!(
-            &**self.kind,
-            StatementKind::SetTransactionTime
-                | StatementKind::Set { set: Set::Transaction(_) | Set::SessionCharacteristics(_), .. }
-        )
-    }
-
-    /// Whether it asks or changes only what the node knows by itself, such as the session's settings: it takes no snapshot, and is
-    /// answered though no range has a quorum.
-    pub fn is_about_session(&self) -> bool {
-        matches!(
-            &**self.kind,
-            StatementKind::ShowSetting { .. }
-                | StatementKind::ShowNodes
-                | StatementKind::Sessions(_)
-                | StatementKind::ShowCluster
-                | StatementKind::ShowClock
-                | StatementKind::ShowDiagnostics
-                | StatementKind::ShowUnavailableRanges
-                | StatementKind::ShowTimeZoneRules
-                | StatementKind::ExplainRange { .. }
-                | StatementKind::ShowClusterSettings { .. }
-                | StatementKind::SetTransactionTime
-                | StatementKind::Set { .. }
-                | StatementKind::Deallocate { .. }
-                | StatementKind::Sql(ast::Statement::Reset(_) | ast::Statement::Discard { .. })
-                | StatementKind::Cursor(CursorStatement::Fetch { .. } | CursorStatement::Close { .. })
-                | StatementKind::Analyze { .. }
-                | StatementKind::Maintenance { .. }
-        )
+        self.properties().control == Some(Control::SetModes)
     }
 
     /// Whether it is BEGIN or one of its kin.
     pub fn begins_transaction(&self) -> bool {
-        matches!(&**self.kind, StatementKind::Begin { .. })
+        self.properties().control == Some(Control::Begin)
+    }
+
+    /// Whether it is a query or DML by itself.
+    pub fn is_preparable(&self) -> bool {
+        matches!(**self.kind, StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Dml(_))
+    }
+
+    /// The prepared statement that it executes, if it is a plain EXECUTE.
+    pub fn executed_name(&self) -> Option<&Ident> {
+        match &**self.kind {
+            StatementKind::Execute(Execute { name, into: None, .. }) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Its EXPLAIN, if it is one.
+    pub fn as_explain(&self) -> Option<&Explain> {
+        if let StatementKind::Explain(explain) = &**self.kind { Some(explain) } else { None }
     }
 }
 

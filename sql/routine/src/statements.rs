@@ -6,9 +6,8 @@ use sql_bind::Variables;
 use sql_catalog::pg_catalog::Context;
 use sql_error::{SqlError, code};
 use sql_parser::plpgsql::{NameConflict, Sql};
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{Control, Statement};
 use sql_types::{Datum, Type};
-use sqlparser::ast;
 
 use crate::body::{BYTES_PER_SOURCE_BYTE, Body, StatementPlan, parse_statements};
 use crate::frame::Frame;
@@ -130,18 +129,15 @@ impl VariableScope for Frame<'_> {
 
 /// Rejects the statements that only a client can run.
 fn check_nestable(statement: &Statement, is_transaction_unused: bool) -> Result<(), SqlError> {
-    let controls = statement.begins_transaction()
-        || statement.ends_transaction()
-        || (statement.sets_transaction() && !is_transaction_unused);
-    let feature = match &**statement.kind {
-        StatementKind::Sql(ast::Statement::Savepoint { .. } | ast::Statement::ReleaseSavepoint { .. }) => "a savepoint",
-        StatementKind::Copy(_) => "COPY",
-        StatementKind::TwoPhase { .. } => "two-phase commit",
-        StatementKind::Sql(ast::Statement::Discard { .. }) => "DISCARD",
-
-        _ if controls => "controlling the transaction",
-        _ if statement.as_of.is_some() => "AS OF SYSTEM TIME",
-        _ => return Ok(()),
+    let properties = statement.properties();
+    let feature = match properties.control {
+        Some(Control::SetModes) if is_transaction_unused && statement.as_of.is_none() => return Ok(()),
+        Some(Control::Savepoint) => "a savepoint".to_owned(),
+        Some(Control::EndPrepared) => "two-phase commit".to_owned(),
+        Some(_) => "controlling the transaction".to_owned(),
+        None if properties.is_top_level_only => statement.kind.command(),
+        None if statement.as_of.is_some() => "AS OF SYSTEM TIME".to_owned(),
+        None => return Ok(()),
     };
     Err(SqlError::unsupported(format!("{feature} within a routine")))
 }

@@ -89,7 +89,7 @@ async fn run_statement(
         }
         StatementKind::Object(object) => Box::pin(run_object_statement(ddl, statement, object)).await,
         StatementKind::Sql(ast::Statement::Truncate(tables)) => Box::pin(truncate(ddl, tables)).await,
-        _ => Err(SqlError::unsupported(statement.verbs())),
+        _ => Err(SqlError::unsupported(kind.command())),
     }?;
 
     Box::pin(partition_parts::follow(ddl, statement, kind, &before)).await?;

@@ -5,21 +5,9 @@
 
 use sql_context::SessionBase;
 use sql_error::{SqlError, code};
-use sql_parser::{Statement, StatementKind};
+use sql_parser::Statement;
 
 const TARGET: &str = "audit";
-
-const AUDITED_VERBS: [&str; 8] = ["create", "alter", "drop", "grant", "revoke", "truncate", "backup", "restore"];
-
-/// Whether a utility statement belongs in the audit log.
-pub(crate) fn is_audited(statement: &Statement) -> bool {
-    use StatementKind::{Object, SetClusterSetting, Table, Type};
-    let verb = statement.sql.split(|letter: char| !letter.is_ascii_alphabetic()).next().unwrap_or_default();
-    match &**statement.kind {
-        Table(_) | Type(_) | Object(_) | SetClusterSetting { .. } => true,
-        _ => AUDITED_VERBS.iter().any(|audited| verb.eq_ignore_ascii_case(audited)),
-    }
-}
 
 /// The audited statements of one session, which are numbered from 1.
 #[derive(Default)]

@@ -334,7 +334,7 @@ impl Session {
         }
         if !statement.begins_transaction() && !statement.sets_transaction() {
             self.adopt_as_of(statement, None).await?;
-            if self.open.as_of.is_some() && !statement.ends_transaction() && !statement.is_about_session() {
+            if self.open.as_of.is_some() && !statement.ends_transaction() && !statement.properties().is_about_session {
                 // The tables are those of that time.
                 if let Err(error) = self.handle().await.map(drop) {
                     return Err(self.in_words(error).await);
@@ -368,10 +368,9 @@ impl Session {
     /// That is never BEGIN: if it were refused, statements that the client has sent ahead would run outside a block.
     pub fn starts_new_work(&self, statement: &Statement) -> bool {
         let holds_nothing = self.open.handle.is_none() && self.advisory_locks.is_empty();
-        let is_two_phase = matches!(&**statement.kind, sql_parser::StatementKind::TwoPhase { .. });
-        let is_control = || statement.begins_transaction() || statement.ends_transaction() || is_two_phase;
-        let is_empty = matches!(&**statement.kind, sql_parser::StatementKind::Empty);
-        holds_nothing && !(self.open.failed || is_empty || is_control() || statement.is_about_session())
+        let properties = statement.properties();
+        let is_control = properties.control.is_some_and(|control| control != sql_parser::Control::Savepoint);
+        holds_nothing && !(self.open.failed || statement.is_empty() || is_control || properties.is_about_session)
     }
 
     /// How long things may take, by the session's settings.

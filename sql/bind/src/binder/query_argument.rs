@@ -56,14 +56,14 @@ impl Binder<'_> {
         }
 
         // The text must be complete by itself.
-        if sql_parser::parse(text)
-            .map_err(SqlError::without_position)?
-            .iter()
-            .any(|statement| statement.as_of.is_some())
-        {
+        let statements = sql_parser::parse(text).map_err(SqlError::without_position)?;
+        let [statement] = &statements[..] else {
+            return Err(SqlError::unsupported(format!("{name} of a text that is not exactly one query")));
+        };
+        if statement.as_of.is_some() {
             return Err(SqlError::unsupported(format!("AS OF SYSTEM TIME in the query of {name}")));
         }
-        let text = text.trim_end().trim_end_matches(';');
+        let text = statement.sql();
         let rows = match name {
             "ts_rewrite" => {
                 format!("ARRAY(SELECT ARRAY[target, substitute] FROM ({text}\n) AS rules (target, substitute))")

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sql_error::{SqlError, code};
+use sql_parser::StatementKind;
+use sql_parser::dml::{Body, Dml};
 use sql_parser::plpgsql::{Iteration, Source, Sql, Target};
 use sql_types::{Datum, Field, PgType, Type};
 
@@ -36,7 +38,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let is_volatile = self.is_volatile();
         self.is_stale = true;
         let checks = self.host.postponed_checks().mark();
-        let delegates = usize::from(self.body.statements[sql].runs_procedure() && self.may_end_transaction());
+        let delegates =
+            usize::from(self.body.statements[sql].properties().runs_procedure && self.may_end_transaction());
         self.host.call_stack().non_atomic_depth += delegates;
         let result = Box::pin(statements::run_static(self.host, self.body, sql, &self.frame, is_volatile, fetch)).await;
         self.host.call_stack().non_atomic_depth -= delegates;
@@ -177,8 +180,11 @@ impl<'a, H: Host> Interpreter<'a, H> {
             self.set_row_count(self.row_count);
         }
 
-        let changes_rows =
-            || statement.is_some_and(|statement| matches!(&*statement.verb(), "INSERT" | "UPDATE" | "DELETE"));
+        // Unlike in PostgreSQL, a write that begins with WITH may return several rows, as it could in earlier releases.
+        let changes_rows = || {
+            matches!(statement.map(|statement| &**statement.kind),
+                Some(StatementKind::Dml(Dml { with, body: Body::Write(_) })) if with.items.is_empty())
+        };
         match (result.fields, into.is_empty()) {
             (Some(_), true) if statement.is_some() => Err(SqlError::syntax("query has no destination for result data")
                 .hint("If you want to discard the results of a SELECT, use PERFORM instead.")),

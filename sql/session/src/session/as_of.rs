@@ -244,7 +244,7 @@ impl Session {
         let (form, timestamp) = self.past_timestamp(statement, asked, &text, (&types, params))?;
 
         if form != Form::Exact {
-            return Err(SqlError::unsupported(format!("bounded staleness for {}", statement.verb())));
+            return Err(SqlError::unsupported(format!("bounded staleness for {}", statement.kind.command())));
         }
         if timestamp.is_min() || timestamp > self.shared.database.now()? {
             return Err(invalid(&text));

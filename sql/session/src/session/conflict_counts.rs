@@ -1,9 +1,8 @@
 //! Attributes lock waits and lost conflicts to the statements of their transaction, for `SHOW CONFLICTS`.
 
 use sql_error::SqlError;
-use sql_parser::{Statement, StatementKind};
+use sql_parser::{Control, Statement};
 use sql_stats::{ConflictCounts, StatementKey};
-use sqlparser::ast;
 use txn::{Conflict, RetryReason};
 
 use super::Session;
@@ -42,9 +41,8 @@ impl Fingerprint {
 
 /// Whether a statement says something about the work of its transaction.
 pub(super) fn is_telling(statement: &Statement) -> bool {
-    use ast::Statement::{ReleaseSavepoint, Savepoint};
-    let is_savepoint = matches!(**statement.kind, StatementKind::Sql(Savepoint { .. } | ReleaseSavepoint { .. }));
-    !(is_savepoint || statement.begins_transaction() || statement.ends_transaction() || statement.is_about_session())
+    let properties = statement.properties();
+    matches!(properties.control, None | Some(Control::EndPrepared)) && !properties.is_about_session
 }
 
 /// Counts the conflict behind an error, if there is one, after which the server tries again.

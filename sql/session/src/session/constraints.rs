@@ -12,7 +12,7 @@ use sql_execute::Running;
 use sql_execute::dml::constraints::{check_deferred, fire_deferred};
 use sql_execute::dml::recheck::CommitChecks;
 use sql_execute::postponed::CheckScope;
-use sql_parser::{Execute, Statement, StatementKind};
+use sql_parser::Statement;
 use sqlparser::ast::ObjectName;
 
 use super::conflict::of_whole_transaction;
@@ -55,8 +55,7 @@ impl Session {
         deadline: &Deadline,
     ) -> Option<CheckScope> {
         // These two decide when they know their plan, by `Session::check_at_once_unless_plain`.
-        let runs_another =
-            matches!(**statement.kind, StatementKind::Explain(_) | StatementKind::Execute(Execute { into: None, .. }));
+        let runs_another = statement.as_explain().is_some() || statement.executed_name().is_some();
         let may_postpone = (planned.is_plain_write() || runs_another)
             && !deadline.is_set()
             && Shortcut::ConditionalCommit.is_enabled();

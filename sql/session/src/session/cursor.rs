@@ -112,11 +112,9 @@ impl Session {
 
     /// What the rows of a statement would consist of if it were executed now: those of FETCH and EXECUTE depend on what they name.
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[Column]>> {
-        match &**prepared.statement.kind {
-            StatementKind::Execute(execute) if execute.into.is_none() => {
-                self.prepared(&normalize(&execute.name)).ok()?.columns.clone()
-            }
-            _ => self
+        match prepared.statement.executed_name() {
+            Some(name) => self.prepared(&normalize(name)).ok()?.columns.clone(),
+            None => self
                 .fetched_by(prepared)
                 .map(|cursor| cursor.columns.clone())
                 .or_else(|| prepared.planned.load().columns.clone()),
@@ -335,7 +333,7 @@ impl Session {
     /// Before a statement runs, or runs again: keeps what it is going to write from the cursors of its transaction.
     pub(super) async fn shield_cursors(&mut self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
         // EXECUTE comes here again, with the plan of what it executes.
-        if !planned.may_change_rows(statement) || matches!(**statement.kind, StatementKind::Execute(_)) {
+        if !planned.may_change_rows(statement) || statement.executed_name().is_some() {
             return Ok(());
         }
         let Some(handle) = &self.open.handle else { return Ok(()) };

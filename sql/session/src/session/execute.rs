@@ -12,7 +12,7 @@ use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::dml::returning::Changed;
 use sql_execute::{RowStream, Running};
-use sql_parser::{CursorStatement, Statement, StatementKind, TableStatement};
+use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_stats::Counter;
 use sql_types::Datum;
 use traces::Instrument;
@@ -270,7 +270,7 @@ impl Session {
             let error = match result.and_then(|outcome| self.keep_snapshot().map(|()| outcome)) {
                 Ok(outcome) => {
                     self.take_asked_settings()?;
-                    self.open.statements += u64::from(!prepared.statement.is_about_session());
+                    self.open.statements += u64::from(!prepared.statement.properties().is_about_session);
                     let report = self.report.take();
                     if self.open.explicit || !options.end_of_implicit || !outcome.is_complete() {
                         return Ok(outcome.until(deadline));
@@ -302,15 +302,16 @@ impl Session {
             if self.procedure.ended != transactions_ended && !mutation::is(Mutant::ProcedureRetried) {
                 return Err(procedure::without_retry(error));
             }
+            let may_restart = first && prepared.statement.properties().is_repeatable;
             let again = match error.retry {
-                RetryScope::None => first && error.unfinished_change.is_some() && prepared.statement.can_be_repeated(),
+                RetryScope::None => may_restart && error.unfinished_change.is_some(),
                 RetryScope::Statement => true,
-                RetryScope::Transaction => first && prepared.statement.can_be_repeated(),
+                RetryScope::Transaction => may_restart,
             };
             if !again || attempt >= ATTEMPTS || !Box::pin(mark.undo(self)).await {
                 return Err(error);
             }
-            tracing::debug!(%error, attempt, verb = prepared.statement.verb(), "a statement is tried again");
+            tracing::debug!(%error, attempt, command = prepared.statement.kind.command(), "a statement is tried again");
             tracking::statement_retried(self, &error);
             if error.retry != RetryScope::Statement {
                 Box::pin(self.restart_transaction(&error, attempt)).await;
@@ -344,7 +345,7 @@ impl Session {
         deadline: &mut Deadline,
         table_uses: usize,
     ) -> Result<Outcome, SqlError> {
-        if prepared.statement.is_about_session() {
+        if prepared.statement.properties().is_about_session {
             self.adopt_catalog()?;
             // Whoever asks why nothing is answered is answered.
             let planned = prepared.planned.load_full();
@@ -523,10 +524,8 @@ impl Session {
 
     /// Refuses a plan that writes in a transaction that only reads.
     pub(super) fn check_writable(&self, planned: &Planned, statement: &Statement) -> Result<(), SqlError> {
-        // REINDEX changes no data, so PostgreSQL allows it.
-        let is_reindex = || matches!(&**statement.kind, StatementKind::Table(table) if matches!(**table, TableStatement::Reindex { .. }));
         if self.modes().is_read_only
-            && (!(planned.writes_only_temporary || is_reindex()) || self.open.as_of.is_some())
+            && (!(planned.writes_only_temporary || statement.properties().preserves_data) || self.open.as_of.is_some())
             && let Some(what) = planned.writes(statement)
         {
             return Err(SqlError::read_only(what));

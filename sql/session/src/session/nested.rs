@@ -400,7 +400,7 @@ impl NestedStatement<'_> {
             (is_expression && !planned.is_eager) || matches!(**self.statement.kind, StatementKind::Set { .. });
         let is_first = !is_neutral && std::mem::take(&mut session.open.is_unused);
         let shares_snapshot = transaction.isolation() != txn::Isolation::ReadCommitted && !is_ddl;
-        if is_first && shares_snapshot && !self.statement.runs_procedure() {
+        if is_first && shares_snapshot && !self.statement.properties().runs_procedure {
             return Box::pin(self.run_first(session)).await;
         }
         if is_expression || shares_snapshot || self.statement.sets_transaction() {

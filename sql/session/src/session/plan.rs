@@ -474,59 +474,17 @@ impl Planned {
 
     /// Whether the statement looks for tables and their like only as it is executed.
     pub(super) fn resolves_names_late(&self, statement: &Statement) -> bool {
-        use StatementKind::{CheckReplicas, ShowObjects, ShowPartitions, ShowRanges, ShowZones, SplitAt};
-        matches!(self.plan, Plan::Utility)
-            && match &**statement.kind {
-                StatementKind::Do { .. } | StatementKind::ShowRegions(_) => true,
-                ShowRanges { table, .. } | CheckReplicas { table } => table.is_some(),
-                SplitAt { .. } | ShowObjects { .. } | ShowPartitions { .. } | ShowZones { .. } => true,
-                _ => self.writes(statement).is_some(),
-            }
+        matches!(self.plan, Plan::Utility) && statement.properties().resolves_names_late
     }
 
     /// What in it writes, in words; none when nothing does.
     pub(super) fn writes(&self, statement: &Statement) -> Option<String> {
-        use ast::LockTableMode::{AccessShare, RowExclusive, RowShare};
-        let writes = match &self.plan {
-            Plan::Empty => false,
-            Plan::Rows(_) | Plan::Cursor(_) => return self.query_writes.clone(),
-            Plan::Modify(plan) => return plan.mutation().map(|mutation| mutation.verb().to_owned()),
-            Plan::Utility
-                if matches!(
-                    &**statement.kind,
-                    StatementKind::SetClusterSetting { .. }
-                        | StatementKind::ConfigureZone { .. }
-                        | StatementKind::Copy(CopyStatement { is_output: false, .. })
-                        | StatementKind::Table(_)
-                        | StatementKind::Type(_)
-                        | StatementKind::CreateSchema { .. }
-                        | StatementKind::Object(_)
-                        | StatementKind::PartitionBy { .. }
-                ) =>
-            {
-                true
-            }
-            Plan::Utility if let StatementKind::Backup(backup) = &**statement.kind => backup.creates_job(),
-            Plan::Utility if let StatementKind::Execute(execute) = &**statement.kind => execute.into.is_some(),
-            Plan::Utility if let StatementKind::Schedule(syntax) = &**statement.kind => {
-                !matches!(syntax, sql_parser::ScheduleStatement::Show(_))
-            }
-            Plan::Utility if let StatementKind::Connection(syntax) = &**statement.kind => {
-                !matches!(syntax.action, sql_parser::ConnectionAction::Show)
-            }
-            Plan::Utility => !matches!(
-                statement.ast(),
-                None | Some(
-                    ast::Statement::Reset(_)
-                        | ast::Statement::Discard { .. }
-                        | ast::Statement::Lock(ast::Lock {
-                            lock_mode: Some(AccessShare | RowShare | RowExclusive),
-                            ..
-                        })
-                )
-            ),
-        };
-        writes.then(|| statement.verb())
+        match &self.plan {
+            Plan::Empty => None,
+            Plan::Rows(_) | Plan::Cursor(_) => self.query_writes.clone(),
+            Plan::Modify(plan) => plan.mutation().map(|mutation| mutation.verb().to_owned()),
+            Plan::Utility => statement.properties().writes.then(|| statement.kind.command()),
+        }
     }
 }
 

@@ -114,7 +114,7 @@ impl Session {
         };
         if self.open.as_of.is_some()
             || statement.historical_source().is_some()
-            || statement.is_about_session()
+            || statement.properties().is_about_session
             || is_large(statement)
         {
             return Err(denied);

@@ -7,13 +7,10 @@ use arc_swap::ArcSwap;
 use sql_context::activity::PlanCounts;
 use sql_context::{Column, SessionView};
 use sql_error::SqlError;
-use sql_parser::dml::Preparable;
-use sql_parser::{CopySource, CursorStatement, Statement, StatementKind};
+use sql_parser::{CursorStatement, Statement, StatementKind};
 use sql_types::{Datum, PgType, decode_binary, encode_binary};
-use sqlparser::ast;
 
 use super::plan::{Plan, Planned};
-use super::utility::explain;
 
 /// A prepared statement. It can be executed any number of times, in any transaction of its session; when the catalog has
 /// moved since, it is planned anew on the way.
@@ -30,6 +27,8 @@ pub struct Prepared {
     /// The newest plan, or the outline of its plans.
     pub(crate) planned: ArcSwap<Planned>,
     pub(crate) plans: Arc<PlanCounts>,
+    /// Whether PREPARE made it, rather than the protocol.
+    pub(crate) is_from_sql: bool,
     /// Whether the client may rely on `columns`.
     is_described: AtomicBool,
 }
@@ -43,6 +42,7 @@ impl Prepared {
             given: planned.params.iter().copied().map(Some).collect(),
             planned: ArcSwap::new(planned),
             plans: Arc::default(),
+            is_from_sql: false,
             is_described: AtomicBool::new(true),
         }
     }
@@ -122,24 +122,7 @@ impl Planned {
             _ if self.calls_routines => true,
             Plan::Empty | Plan::Rows(_) | Plan::Cursor(_) => self.program.is_some(),
             Plan::Modify(_) => true,
-            Plan::Utility => match &**statement.kind {
-                StatementKind::Table(_) | StatementKind::Execute(_) => true,
-                // Deferred triggers may fire.
-                StatementKind::SetConstraints { are_deferred, .. } => !are_deferred,
-                StatementKind::Copy(copy) => {
-                    !copy.is_output || matches!(copy.source, CopySource::Query(Preparable::Dml(_)))
-                }
-                StatementKind::Explain(explain) => explain::options(explain).is_ok_and(|options| options.analyze),
-                StatementKind::Sql(statement) => !matches!(
-                    statement,
-                    ast::Statement::Commit { .. }
-                        | ast::Statement::Rollback { .. }
-                        | ast::Statement::Savepoint { .. }
-                        | ast::Statement::ReleaseSavepoint { .. }
-                        | ast::Statement::Reset(_)
-                ),
-                _ => false,
-            },
+            Plan::Utility => statement.properties().may_change_rows,
         }
     }
 }

@@ -64,7 +64,7 @@ impl Entry {
             columns: self.prepared.columns.clone(),
             prepared_micros: self.prepared_micros,
             plans: self.prepared.plans.clone(),
-            is_from_sql: self.prepared.statement.verb() == "PREPARE",
+            is_from_sql: self.prepared.is_from_sql,
             sql: self.prepared.statement.sql.clone(),
         };
         activity.state.lock().prepared.insert(name.to_owned(), shown);

@@ -69,7 +69,7 @@ impl Drop for Raised {
 /// Whether a statement is a CALL or DO outside a transaction block. The statements of one Query message form a block,
 /// but those of a pipeline do not.
 pub(super) fn may_commit(session: &Session, prepared: &Prepared, is_alone: bool) -> bool {
-    prepared.statement.runs_procedure()
+    prepared.statement.properties().runs_procedure
         && !session.open.explicit
         && session.open.as_of.is_none()
         && (is_alone || prepared.is_extended())

@@ -6,12 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::SessionBase;
-use sql_parser::dml::Preparable;
-use sql_parser::{Explain, Explained, StatementKind, redacted_statement};
-use sqlparser::ast;
+use sql_parser::{Explained, LogLevel, redacted_statement};
 use tokio::time::Instant;
 
-use super::plan::Plan;
 use super::{Prepared, Session};
 
 /// A running statement, whose duration is logged when this is dropped.
@@ -37,8 +34,8 @@ pub(super) fn begin(
 
     let is_logged = match base.settings.changed("log_statement") {
         None => false,
-        Some("ddl") => is_ddl(prepared),
-        Some("mod") => is_ddl(prepared) || modifies(session, prepared),
+        Some("ddl") => level(session, prepared) <= LogLevel::Ddl,
+        Some("mod") => level(session, prepared) <= LogLevel::Mod,
         Some(_) => true,
     };
     if is_logged {
@@ -78,21 +75,15 @@ fn log(session: &SessionBase, prepared: &Prepared, duration: Option<Duration>, m
     );
 }
 
-fn is_ddl(prepared: &Prepared) -> bool {
-    let planned = prepared.planned.load();
-    matches!(planned.plan, Plan::Utility)
-        && planned.writes(&prepared.statement).is_some()
-        && !matches!(**prepared.statement.kind, StatementKind::Copy(_) | StatementKind::Sql(_))
-}
+/// The lowest `log_statement` that logs a statement.
+fn level(session: &Session, prepared: &Prepared) -> LogLevel {
+    let statement = &prepared.statement;
+    let executed = match statement.as_explain().map(|explain| &explain.statement) {
+        Some(Explained::Execute(execute)) => Some(&execute.name),
+        _ => statement.executed_name(),
+    };
+    let executed = executed.and_then(|name| session.prepared(&sql_bind::normalize(name)).ok());
+    let changes_tables = !executed.as_deref().unwrap_or(prepared).planned.load().changed.is_empty();
 
-fn modifies(session: &Session, prepared: &Prepared) -> bool {
-    match &**prepared.statement.kind {
-        StatementKind::Sql(ast::Statement::Truncate(_))
-        | StatementKind::Explain(Explain { statement: Explained::Statement(Preparable::Dml(_)), .. }) => true,
-        StatementKind::Execute(execute)
-        | StatementKind::Explain(Explain { statement: Explained::Execute(execute), .. }) => session
-            .prepared(&sql_bind::normalize(&execute.name))
-            .is_ok_and(|inner| !inner.planned.load().changed.is_empty()),
-        _ => !prepared.planned.load().changed.is_empty(),
-    }
+    statement.properties().log_level.min(if changes_tables { LogLevel::Mod } else { LogLevel::All })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::Catalog;
-use sql_parser::{SessionsStatement, Statement, StatementKind, without_constants};
+use sql_parser::{Statement, without_constants};
 use sql_stats::{StatementTrace, TraceSummary};
 use traces::{Attribute, Finished, Span, Trace};
 
@@ -77,7 +77,7 @@ fn start(session: &mut Session) -> Span {
 #[cold]
 fn finish(session: &mut Session, running: RunningTrace, error_code: Option<&str>) {
     let RunningTrace { trace, statement, min_duration } = running;
-    let is_wanted = !statement.as_ref().is_some_and(is_left_out);
+    let is_wanted = statement.as_ref().is_none_or(|statement| statement.properties().is_traced);
     let Some(trace) = trace.filter(|trace| is_wanted && trace.elapsed() >= min_duration) else { return };
 
     let Finished { mut spans, omitted } = trace.finish("statement");
@@ -109,17 +109,6 @@ fn finish(session: &mut Session, running: RunningTrace, error_code: Option<&str>
     let trace = Arc::new(StatementTrace { summary, spans });
     session.shared.resources.stats.traces.record(trace.clone());
     session.tracer.latest = Some(trace);
-}
-
-/// Such statements would replace the session's latest trace. The value of a SET may also be a bare word, which is no constant.
-fn is_left_out(statement: &Statement) -> bool {
-    matches!(
-        **statement.kind,
-        StatementKind::Sessions(SessionsStatement::ShowTraces | SessionsStatement::ShowTrace(_))
-            | StatementKind::Set { .. }
-            | StatementKind::SetClusterSetting { .. }
-            | StatementKind::Sql(sqlparser::ast::Statement::Reset(_))
-    )
 }
 
 /// In `ALTER ROLE … SET` and the like, a bare word can be a value. Such a statement is cut off at its SET.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use sql_context::settings::Track;
 use sql_error::{SqlError, code};
-use sql_parser::{Statement, StatementKind};
+use sql_parser::Statement;
 use sql_stats::{Counter, Execution, NodeStats, PlanSample, RowChanges, StatementKey, TableChanges};
 use sql_types::Datum;
 use tokio::time::Instant;
@@ -156,9 +156,9 @@ pub(super) fn statement_began(
         return;
     }
 
-    let prepared = match &**prepared.statement.kind {
-        StatementKind::Execute(execute) => session.prepared(&sql_bind::normalize(&execute.name)).ok(),
-        _ => Some(prepared.clone()),
+    let prepared = match prepared.statement.executed_name() {
+        Some(name) => session.prepared(&sql_bind::normalize(name)).ok(),
+        None => Some(prepared.clone()),
     };
     let mut execution = Execution { started_micros: micros.unwrap_or(0), ..Execution::default() };
     match session.open.executed_ahead.is_empty() {

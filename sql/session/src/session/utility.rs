@@ -70,12 +70,11 @@ impl Session {
         types: &[PgType],
         params: &Arc<[Datum]>,
     ) -> Result<Outcome, SqlError> {
-        if crate::audit::is_audited(statement)
-            && !sql_schema::is_private_ddl(&statement.kind, &self.catalog(), &self.view())
-        {
+        let properties = statement.properties();
+        if properties.is_audited && !sql_schema::is_private_ddl(&statement.kind, &self.catalog(), &self.view()) {
             self.audit.log_statement(self.settings.base(), statement);
         }
-        self.check_operator(&statement.kind)?;
+        properties.right.map_or(Ok(()), |right| rights::require(self, right))?;
         sql_schema::require_schema_usage(&mut self.ddl(), &statement.kind).await?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
@@ -232,7 +231,9 @@ impl Session {
         if self.open.explicit && self.open.as_of.is_none() {
             self.locker().0.use_tables(&planned.tables, &planned.row_modes).await?;
         }
-        self.store_prepared(&normalize(name), Arc::new(Prepared::new(inner, planned)))?;
+        let mut prepared = Prepared::new(inner, planned);
+        prepared.is_from_sql = true;
+        self.store_prepared(&normalize(name), Arc::new(prepared))?;
         done("PREPARE")
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_error::{SqlError, code};
 use sql_execute::{CursorPosition, CursorTargets};
-use sql_parser::{CursorOptions, Direction, Statement, StatementKind};
+use sql_parser::{CursorOptions, Direction, Statement};
 use sql_types::Datum;
 
 use super::Cursors;
@@ -41,15 +41,16 @@ impl Session {
         }
 
         let no_rows = || {
-            SqlError::new(code::INVALID_CURSOR_DEFINITION, format!("cannot open {} query as cursor", statement.verb()))
+            SqlError::new(
+                code::INVALID_CURSOR_DEFINITION,
+                format!("cannot open {} query as cursor", statement.kind.command()),
+            )
         };
-        let returns_rows = match &**statement.kind {
-            StatementKind::Execute(execute) if execute.into.is_none() => {
-                self.prepared(&sql_bind::normalize(&execute.name))?.columns.is_some()
-            }
-            _ => planned.columns.is_some(),
+        let returns_rows = match statement.executed_name() {
+            Some(name) => self.prepared(&sql_bind::normalize(name))?.columns.is_some(),
+            None => planned.columns.is_some(),
         };
-        if !returns_rows || statement.runs_procedure() {
+        if !returns_rows || statement.properties().runs_procedure {
             return Err(no_rows());
         }
         let Outcome::Rows { columns, rows, .. } = Box::pin(self.run(planned, statement, params)).await? else {

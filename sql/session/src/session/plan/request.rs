@@ -8,9 +8,8 @@ use sql_bind::{ParamValues, Variables};
 use sql_context::SessionView;
 use sql_context::settings::TrackFunctions;
 use sql_functions::FunctionContext;
-use sql_parser::{CursorStatement, Statement, StatementKind};
+use sql_parser::Statement;
 use sql_types::{Datum, PgType};
-use sqlparser::ast;
 
 /// A statement to plan.
 #[derive(Clone)]
@@ -56,13 +55,7 @@ impl PlanCacheMode {
 impl PlanRequest {
     /// What its binder may know of the values.
     pub(super) fn values(&self, session: &SessionView) -> ParamValues<'_> {
-        let has_plan = matches!(
-            **self.statement.kind,
-            StatementKind::Sql(ast::Statement::Query(_))
-                | StatementKind::Dml(_)
-                | StatementKind::Cursor(CursorStatement::Declare { .. })
-                | StatementKind::Explain(_)
-        ) && self.statement.historical_source().is_none();
+        let has_plan = self.statement.properties().has_plan && self.statement.historical_source().is_none();
 
         match &self.purpose {
             Purpose::Values(values, substituted) => ParamValues::Known { values, substituted },
@@ -76,7 +69,7 @@ impl PlanRequest {
     /// Whether functions that read tables may be inlined. A cursor's calls may run as the role that fetches, and those
     /// of a historical read are checked one by one.
     pub(super) fn may_inline_subqueries(&self, FunctionContext { catalog, session }: FunctionContext<'_>) -> bool {
-        matches!(**self.statement.kind, StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Dml(_))
+        self.statement.is_preparable()
             && !matches!(self.purpose, Purpose::Generic)
             && !(catalog.has_later_privileges || catalog.rechecks_policies)
             && session.settings.frequent.track_functions != TrackFunctions::All

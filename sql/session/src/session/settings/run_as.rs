@@ -9,8 +9,7 @@ use shortcuts::Shortcut;
 use sql_context::settings::shown_name;
 use sql_context::{Restriction, RunAs, SessionBase, User, Users};
 use sql_error::SqlError;
-use sql_parser::{ChannelStatement, CursorStatement, Statement, StatementKind};
-use sqlparser::ast;
+use sql_parser::Statement;
 
 use super::{Settings, SettingsMark};
 
@@ -92,18 +91,13 @@ impl Settings {
 
     /// The same, if a statement changes the session's prepared statements, channels or cursors.
     pub fn check_restrictions(&self, statement: &Statement) -> Result<(), SqlError> {
-        self.refuse_if_restricted(match &**statement.kind {
-            StatementKind::Prepare { .. } => "execute PREPARE",
-            StatementKind::Deallocate { .. } => "execute DEALLOCATE",
-            StatementKind::Sql(ast::Statement::Discard { .. }) => "execute DISCARD",
-            StatementKind::Channel(ChannelStatement::Listen(_)) => "execute LISTEN",
-            StatementKind::Channel(ChannelStatement::Unlisten(_)) => "execute UNLISTEN",
-            StatementKind::Cursor(CursorStatement::Close { .. }) => "execute CLOSE",
-            StatementKind::Cursor(CursorStatement::Declare { options, .. }) if options.is_holdable => {
-                "create a cursor WITH HOLD"
-            }
-            _ => return Ok(()),
-        })
+        if !statement.properties().changes_session {
+            return Ok(());
+        }
+        // Of all DECLAREs, only one WITH HOLD changes the session.
+        let is_declare = statement.properties().has_plan;
+        let execute = || format!("execute {}", statement.kind.command());
+        self.refuse_if_restricted(&if is_declare { "create a cursor WITH HOLD".to_owned() } else { execute() })
     }
 
     fn switch_to(&mut self, run_as: RunAs<'_>) -> Result<Switch, SqlError> {

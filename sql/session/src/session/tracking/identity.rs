@@ -1,7 +1,7 @@
 //! The key and the text under which a statement is counted. Neither depends on a secret.
 
 use sql_context::SessionBase;
-use sql_parser::{Statement, StatementKind, redacted_statement, without_constants};
+use sql_parser::{Statement, redacted_statement, without_constants};
 use sql_stats::{StatementKey, query_id};
 
 use crate::session::plan::{Plan, Planned};
@@ -12,13 +12,11 @@ const TEXT_BYTES_MAX: usize = 8 << 10;
 /// The key of a top-level statement; `None` if it is not counted.
 pub(super) fn key(session: &SessionBase, statement: &Statement, planned: &Planned) -> Option<StatementKey> {
     let is_utility = !matches!(planned.plan, Plan::Rows(_) | Plan::Modify(_)) || planned.call_targets.is_some();
-    if (is_utility && !session.settings.frequent.tracks_utility)
-        || matches!(**statement.kind, StatementKind::Prepare { .. } | StatementKind::Deallocate { .. })
-    {
+    if (is_utility && !session.settings.frequent.tracks_utility) || !statement.properties().is_counted {
         return None;
     }
 
-    let query_id = match keeps_constants(statement) {
+    let query_id = match statement.properties().keeps_constants {
         true => query_id(statement.fingerprint, redacted_statement(statement).as_bytes()),
         false => planned.query_id,
     };
@@ -26,15 +24,9 @@ pub(super) fn key(session: &SessionBase, statement: &Statement, planned: &Planne
 }
 
 pub(super) fn text(statement: &Statement) -> String {
-    if !keeps_constants(statement) {
+    if !statement.properties().keeps_constants {
         return without_constants(&statement.sql, TEXT_BYTES_MAX);
     }
     let text = redacted_statement(statement);
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
-}
-
-/// DDL and DO would be unrecognizable without their constants.
-fn keeps_constants(statement: &Statement) -> bool {
-    use StatementKind::{CreateSchema, Do, Object, Table, Type};
-    matches!(**statement.kind, Do { .. } | Table(_) | Type(_) | Object(_) | CreateSchema { .. })
 }

@@ -270,7 +270,7 @@ fn ranges(ids: &[u64]) -> Property {
 
 /// A new trace for an EXPLAIN in a cluster with several regions. It spans the statement's retries and its commit.
 pub(in crate::session) fn region_trace(shared: &Shared, statement: &Statement) -> Option<RegionTrace> {
-    let is_explain = matches!(**statement.kind, StatementKind::Explain(_));
+    let is_explain = statement.as_explain().is_some();
     (is_explain && shared.cluster.region_of(shared.database.gateway()).is_some()).then(RegionTrace::default)
 }
 

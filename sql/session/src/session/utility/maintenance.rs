@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sql_bind::dml::find_column;
 use sql_bind::{find_table, name_parts, normalize};
-use sql_catalog::{CHECKPOINT_OID, Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
+use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Maintained;
@@ -79,7 +79,7 @@ impl Session {
     /// Executes a statement that has nothing to do, for the reason `why`.
     pub(super) async fn maintain(&mut self, tag: &str, why: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         self.find_maintained(objects).await?;
-        self.check_maintainer(tag, objects)?;
+        self.check_maintainer(objects)?;
         if !objects.is_empty() {
             wait_for_tables(self, objects, false).await?;
         }
@@ -88,13 +88,9 @@ impl Session {
         Ok(())
     }
 
-    /// Applies PostgreSQL's privileges to the maintenance statement with this command tag.
-    fn check_maintainer(&self, tag: &str, objects: &[Maintained]) -> Result<(), SqlError> {
+    /// Applies PostgreSQL's privileges to the objects of a maintenance statement.
+    fn check_maintainer(&self, objects: &[Maintained]) -> Result<(), SqlError> {
         let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
-        if tag == "CHECKPOINT" && !roles.has(CHECKPOINT_OID) {
-            return Err(SqlError::denied("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"));
-        }
-
         for object in objects {
             let name = match object {
                 Maintained::Relation(name, _) | Maintained::Index(name, _) => name,

@@ -1,63 +1,33 @@
-//! Who may use the statements that are about the cluster. Keys show what is in rows, so they are not for everybody.
-//!
-//! | about | who |
-//! |---|---|
-//! | the ranges of one table | its owner |
-//! | all ranges, nodes, locks and cluster settings, to see them | members of `pg_read_all_stats`, such as `pg_monitor` |
-//! | cluster settings and the zones of named ranges, to change them | superusers; for a setting, also roles with ALTER SYSTEM on it |
+//! Checks the [`Right`] that a statement needs.
 
-use sql_catalog::{BuiltIn, Privileges, READ_ALL_STATS_OID};
+use sql_catalog::{BuiltIn, CHECKPOINT_OID, Privileges, READ_ALL_STATS_OID};
 use sql_error::SqlError;
-use sql_parser::{SessionsStatement, StatementKind, ZoneTarget};
-
-use crate::session::Session;
+use sql_parser::Right;
 use sql_schema::table_or_index;
 
-impl Session {
-    /// # Errors
-    /// 42501.
-    pub(super) fn check_operator(&self, kind: &StatementKind) -> Result<(), SqlError> {
-        match kind {
-            StatementKind::SplitAt { relation, .. }
-            | StatementKind::CheckTable { table: relation }
-            | StatementKind::ShowRanges { table: Some(relation), .. }
-            | StatementKind::CheckReplicas { table: Some(relation) } => {
-                self.roles().require_ownership(table_or_index(&self.catalog(), &self.view(), relation)?.0.securable())
-            }
-            StatementKind::ShowRanges { .. }
-            | StatementKind::CheckReplicas { .. }
-            | StatementKind::ExplainRange { .. }
-            | StatementKind::ShowZoneViolations
-            | StatementKind::ShowCriticalLocalities
-            | StatementKind::ShowCluster
-            | StatementKind::ShowClusterSettings { .. }
-            | StatementKind::ShowClock
-            | StatementKind::ShowUnavailableRanges
-            | StatementKind::ShowTimeZoneRules
-            | StatementKind::ShowNodes
-            | StatementKind::Sessions(
-                SessionsStatement::ShowLocks | SessionsStatement::ShowHotKeys | SessionsStatement::ShowConflicts,
-            ) if !self.roles().has(READ_ALL_STATS_OID) => Err(SqlError::denied(
-                "must be superuser or have privileges of pg_read_all_stats to examine the cluster",
-            )),
-            StatementKind::SetClusterSetting { name, .. }
-                if self.catalog().may_on_built_in(
-                    &self.roles(),
-                    &BuiltIn::parameter(name),
-                    Privileges::ALTER_SYSTEM,
-                ) =>
-            {
-                Ok(())
-            }
-            StatementKind::SetClusterSetting { .. }
-            | StatementKind::ConfigureZone { target: ZoneTarget::DefaultRange | ZoneTarget::SystemRange, .. } => {
-                self.roles().require_superuser("configure the cluster")
-            }
-            StatementKind::Do { .. } => {
-                self.catalog().require_on_built_in(&self.roles(), &BuiltIn::language("plpgsql")?, Privileges::USAGE)
-            }
-            StatementKind::ShowDiagnostics => self.roles().require_superuser("read the logs of nodes"),
-            _ => Ok(()),
+use crate::session::Session;
+
+/// Fails with 42501 unless the current role has a right.
+pub(super) fn require(session: &Session, right: Right<'_>) -> Result<(), SqlError> {
+    let (catalog, roles) = (session.catalog(), session.roles());
+    let require_role = |id, name: &str, action: &str| match roles.has(id) {
+        true => Ok(()),
+        false => Err(SqlError::denied(format!("must be superuser or have privileges of {name} to {action}"))),
+    };
+
+    match right {
+        Right::Ownership(name) => {
+            roles.require_ownership(table_or_index(&catalog, &session.view(), name)?.0.securable())
         }
+        Right::Monitor => require_role(READ_ALL_STATS_OID, "pg_read_all_stats", "examine the cluster"),
+        Right::Checkpoint => require_role(CHECKPOINT_OID, "pg_checkpoint", "do CHECKPOINT"),
+        Right::AlterSystem(name)
+            if catalog.may_on_built_in(&roles, &BuiltIn::parameter(name), Privileges::ALTER_SYSTEM) =>
+        {
+            Ok(())
+        }
+        Right::AlterSystem(_) => roles.require_superuser("configure the cluster"),
+        Right::Language(name) => catalog.require_on_built_in(&roles, &BuiltIn::language(name)?, Privileges::USAGE),
+        Right::Superuser(action) => roles.require_superuser(action),
     }
 }
