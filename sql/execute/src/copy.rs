@@ -12,12 +12,15 @@
 //! Sources: PostgreSQL 15 manual, COPY, "File Formats".
 
 mod binary;
+mod defaults;
 mod domains;
 mod fields;
 mod input;
+mod lines;
 mod options;
 mod output;
 mod preamble;
+mod skipped;
 #[cfg(test)]
 mod tests;
 

@@ -34,11 +34,15 @@ pub enum CopyOption {
     Header(CopyHeader),
     Quote(char),
     Escape(char),
-    /// `None` for `*`.
+    /// `None` stands for `*`, also in the next two.
     ForceQuote(Option<Vec<Ident>>),
-    ForceNotNull(Vec<Ident>),
-    ForceNull(Vec<Ident>),
+    ForceNotNull(Option<Vec<Ident>>),
+    ForceNull(Option<Vec<Ident>>),
     Encoding(String),
+    Default(String),
+    OnError(String),
+    LogVerbosity(String),
+    RejectLimit(String),
 }
 
 /// The value of the HEADER option.

@@ -8,8 +8,20 @@ use sql_error::{SqlError, checkpoint, code};
 
 use super::options::{CopyFormat, CopyOptions};
 
-/// A field: `None` for NULL.
-pub(super) type Field = Option<String>;
+/// A field of text or CSV.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Field {
+    Null,
+    /// The string of the option DEFAULT.
+    Default,
+    Text(String),
+}
+
+impl Field {
+    pub fn text(&self) -> Option<&str> {
+        if let Field::Text(text) = self { Some(text) } else { None }
+    }
+}
 
 /// A buffer that is larger than this does not outlive what is in it.
 const KEPT_CAPACITY_BYTES: usize = 64 << 10;
@@ -183,12 +195,19 @@ impl Cutter {
             return Err(malformed(&format!("wrong number of fields in header line: got {got}, expected {expected}")));
         }
         let mut pairs = (1..).zip(fields.iter().zip(&self.names));
-        pairs.find(|(_, (field, name))| field.as_ref() != Some(name)).map_or(Ok(()), |(number, (field, name))| {
-            let got = field.as_ref().map_or("null value".to_owned(), |field| format!("\"{field}\""));
-            Err(malformed(&format!(
-                "column name mismatch in header line field {number}: got {got}, expected \"{name}\""
-            )))
-        })
+        pairs.find(|(_, (field, name))| field.text() != Some(name.as_str())).map_or(
+            Ok(()),
+            |(number, (field, name))| {
+                let got = field.text().map_or("null value".to_owned(), |field| format!("\"{field}\""));
+                Err(malformed(&format!(
+                    "column name mismatch in header line field {number}: got {got}, expected \"{name}\""
+                )))
+            },
+        )
+    }
+
+    fn is_default(&self, raw: &[u8]) -> bool {
+        !self.header_due && self.options.default.as_ref().is_some_and(|marker| marker.as_bytes() == raw)
     }
 
     fn text(&self, line: &[u8]) -> Result<Vec<Field>, SqlError> {
@@ -205,7 +224,11 @@ impl Cutter {
                 end => {
                     let raw = &line[start..at.min(line.len())];
                     checkpoint::step();
-                    fields.push(if raw == self.options.null.as_bytes() { None } else { Some(unescape(raw)?) });
+                    fields.push(match raw {
+                        _ if raw == self.options.null.as_bytes() => Field::Null,
+                        _ if self.is_default(raw) => Field::Default,
+                        _ => Field::Text(unescape(raw)?),
+                    });
                     if end.is_none() {
                         return Ok(fields);
                     }
@@ -248,9 +271,13 @@ impl Cutter {
                     let may_be_null = if was_quoted { forced.null } else { !forced.not_null };
                     let is_null = may_be_null && value == self.options.null.as_bytes();
                     let bytes = std::mem::take(&mut value);
-                    was_quoted = false;
                     checkpoint::step();
-                    fields.push(if is_null { None } else { Some(utf8(bytes)?) });
+                    fields.push(match bytes {
+                        _ if is_null => Field::Null,
+                        _ if !was_quoted && self.is_default(&bytes) => Field::Default,
+                        _ => Field::Text(utf8(bytes)?),
+                    });
+                    was_quoted = false;
                     if end.is_none() {
                         return Ok(fields);
                     }

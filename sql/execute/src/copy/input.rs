@@ -17,11 +17,14 @@ use sql_error::{SqlError, code, shortened};
 use sql_plan::Projection;
 use sql_types::{Datum, Encoding, decode_binary, parse_text};
 
-use super::binary::{BinaryCutter, Tuple};
+use super::binary::BinaryCutter;
+use super::defaults::Defaults;
 use super::domains::{OmittedDomains, routine_checks};
 use super::fields::{Cutter, Field};
+use super::lines::{AnyCutter, Fields};
 use super::options::{CopyFormat, CopyOptions};
 use super::preamble::Preamble;
+use super::skipped::{LineError, Skipped};
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::{Actions, end_statement};
@@ -56,6 +59,11 @@ pub struct CopyIn {
     /// Replaces `constraints` if any calls a routine, which cannot run during parsing.
     routine_checks: Option<Projection>,
     omitted: OmittedDomains,
+    defaults: Defaults,
+    /// What stands for a default.
+    default_marker: String,
+    /// Set by `ON_ERROR ignore`.
+    skipped: Option<Skipped>,
     new_rows: NewRows,
     /// WHERE, over a whole row.
     condition: Option<Projection>,
@@ -95,65 +103,6 @@ struct Admitted {
     numbers: Vec<u64>,
 }
 
-/// What cuts the data into rows.
-enum AnyCutter {
-    Text(Cutter),
-    Binary(BinaryCutter),
-}
-
-/// A row as it came.
-enum Fields {
-    Text(Vec<Field>),
-    Binary(Tuple),
-}
-
-impl AnyCutter {
-    fn push(&mut self, data: &[u8]) {
-        match self {
-            AnyCutter::Text(cutter) => cutter.push(data),
-            AnyCutter::Binary(cutter) => cutter.push(data),
-        }
-    }
-
-    fn kept_bytes(&self) -> usize {
-        match self {
-            AnyCutter::Text(cutter) => cutter.kept_bytes(),
-            AnyCutter::Binary(cutter) => cutter.kept_bytes(),
-        }
-    }
-
-    fn next_row(&mut self) -> Result<Option<Fields>, SqlError> {
-        Ok(match self {
-            AnyCutter::Text(cutter) => guarded(|| cutter.next_row())?.map(Fields::Text),
-            AnyCutter::Binary(cutter) => cutter.next_row()?.map(Fields::Binary),
-        })
-    }
-
-    /// The last row, if it had no end of its own.
-    fn finish(&mut self) -> Result<Option<Fields>, SqlError> {
-        match self {
-            AnyCutter::Text(cutter) => Ok(guarded(|| cutter.finish())?.map(Fields::Text)),
-            AnyCutter::Binary(cutter) => cutter.finish().map(|()| None),
-        }
-    }
-}
-
-impl Fields {
-    fn count(&self) -> usize {
-        match self {
-            Fields::Text(fields) => fields.len(),
-            Fields::Binary(values) => values.len(),
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        match self {
-            Fields::Text(fields) => fields.iter().flatten().map(String::len).sum(),
-            Fields::Binary(values) => values.iter().flatten().map(Vec::len).sum(),
-        }
-    }
-}
-
 impl CopyIn {
     /// For the columns of a table at the positions `targets`. Fails where the table's defaults or checks cannot be bound.
     pub fn new(
@@ -169,11 +118,19 @@ impl CopyIn {
         let constraints = targets.iter().map(|at| binder.constraints_of(table.columns[*at].full_type().declared()));
         let encoding = options.encoding.unwrap_or(running.view.types.style.encoding);
         let is_text = options.format != CopyFormat::Binary;
+        let routine_checks = routine_checks(&table, &targets, running.functions())?;
+        if routine_checks.is_some() && options.skipping.is_some() {
+            return Err(SqlError::unsupported("ON_ERROR ignore with a domain whose constraint calls a routine"));
+        }
+        let defaults = options.default.as_ref().map(|_| Defaults::bind(&table, &targets, running.functions()));
 
         Ok(CopyIn {
             constraints: constraints.collect::<Result<_, _>>()?,
-            routine_checks: routine_checks(&table, &targets, running.functions())?,
+            routine_checks,
             omitted,
+            defaults: defaults.transpose()?.unwrap_or_default(),
+            default_marker: options.default.clone().unwrap_or_default(),
+            skipped: options.skipping.map(Skipped::new),
             columns: targets.len(),
             format: options.format,
             header: options.header,
@@ -214,6 +171,11 @@ impl CopyIn {
     /// Who executes the routines that it calls, if it calls any.
     pub fn routines(&self) -> Option<Arc<Routines>> {
         self.running.routines.clone()
+    }
+
+    /// Takes the notices about skipped rows.
+    pub fn take_notices(&mut self) -> Vec<SqlError> {
+        self.skipped.as_mut().map(|skipped| std::mem::take(&mut skipped.notices)).unwrap_or_default()
     }
 
     /// By when it has to be done.
@@ -321,7 +283,7 @@ impl CopyIn {
     ///
     /// # Errors
     /// As [`CopyIn::write`].
-    pub async fn finish(mut self) -> Result<String, SqlError> {
+    pub async fn finish(&mut self) -> Result<String, SqlError> {
         if let Some(start) = self.preamble.as_mut().map(Preamble::finish).transpose()? {
             self.buffer(start)?;
             Box::pin(self.take_rows()).await?;
@@ -338,8 +300,10 @@ impl CopyIn {
             // Once more: after a long load they may have been counted towards an ANALYZE that found none of them.
             self.running.catalog.statistics.count_modified(self.table.id, self.written as usize);
         }
+        self.skipped.iter_mut().for_each(Skipped::finish);
         self.new_rows.rules.end(&self.running, &mut self.unchecked).await?;
-        end_statement(&self.running, &Actions::default(), self.unchecked).await?;
+        let unchecked = std::mem::replace(&mut self.unchecked, Pending::new(&self.running.memory));
+        end_statement(&self.running, &Actions::default(), unchecked).await?;
         Ok(format!("COPY {}", self.written))
     }
 
@@ -353,7 +317,12 @@ impl CopyIn {
         (self.pending_bytes, self.is_held_back) = (0, false);
         self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
         let is_at_once = self.load.is_none() && !self.new_rows.rules.go_row_by_row();
-        let batch_rows = if is_at_once { usize::MAX } else { self.new_rows.batch_rows() };
+        let batch_rows = match is_at_once {
+            // A default's routine may read the rows before its own.
+            _ if !self.defaults.is_empty() && self.running.routines.is_some() => 1,
+            true => usize::MAX,
+            false => self.new_rows.batch_rows(),
+        };
         let mut rest = pending.as_slice();
         while !rest.is_empty() {
             let (given, _growth) = self.parse_batch(&rest[..rest.len().min(batch_rows)]).await?;
@@ -381,15 +350,19 @@ impl CopyIn {
         self.gathered.resize(0)
     }
 
-    /// Parses the first line, and as many more as fit in a batch. The hold counts what their values take beyond their text.
-    async fn parse_batch(&mut self, lines: &[Fields]) -> Result<(Vec<Row>, Hold), SqlError> {
+    /// Parses the first line, and as many more as fit in a batch. A skipped line is `None`. The hold counts what their
+    /// values take beyond their text.
+    async fn parse_batch(&mut self, lines: &[Fields]) -> Result<(Vec<Option<Row>>, Hold), SqlError> {
         let (mut given, mut slice) = (Vec::with_capacity(lines.len()), TimeSlice::begin());
         let mut growth = self.running.memory.nothing();
         for fields in lines {
             self.lines += 1;
-            let row = guarded(|| self.row(fields)).map_err(|error| self.in_line(error, fields))?;
+            let row = match guarded(|| Ok(self.row(fields))).unwrap_or_else(|error| Err(error.into())) {
+                Ok(row) => Some(row),
+                Err(error) => self.skip(error, fields).map(|()| None).map_err(|error| self.in_line(error, fields))?,
+            };
             // Batches are sized by their text, but a short field such as `1e100000` can be a large value.
-            let value_bytes: usize = row.iter().map(Datum::heap_bytes).sum();
+            let value_bytes: usize = row.iter().flatten().map(Datum::heap_bytes).sum();
             given.push(row);
             if value_bytes > UNCOUNTED_ROW_BYTES {
                 match growth.grow(value_bytes.saturating_sub(fields.bytes())) {
@@ -403,9 +376,33 @@ impl CopyIn {
         Ok((given, growth))
     }
 
+    /// Skips the line in hand if ON_ERROR allows that, and otherwise returns its error.
+    fn skip(&mut self, LineError { error, rejected }: LineError, fields: &Fields) -> Result<(), SqlError> {
+        let line = self.line_number(self.lines);
+        let (Some(skipped), Some(place)) = (&mut self.skipped, rejected) else { return Err(error) };
+        let (table, column) = (&self.table.name, &self.table.columns[self.targets[place]].name);
+        let notice = || {
+            let quoted = fields.text(place).map(|text| format!("\"{}\"", shortened(text, MAX_SHOWN)));
+            let value = quoted.as_deref().unwrap_or("null input");
+            let message = format!(
+                "skipping row due to data type incompatibility at line {line} for column \"{column}\": {value}"
+            );
+            SqlError::new("00000", message).context(format!("COPY {table}"))
+        };
+        skipped.add(notice).map_err(|error| error.column(column))
+    }
+
     /// The rows of the lines just parsed that are to be written.
-    async fn admit(&mut self, lines: &[Fields], given: Vec<Row>) -> Result<Admitted, SqlError> {
-        let mut slice = TimeSlice::begin();
+    async fn admit(&mut self, lines: &[Fields], given: Vec<Option<Row>>) -> Result<Admitted, SqlError> {
+        let (mut slice, last) = (TimeSlice::begin(), self.lines);
+        let first = last + 1 - lines.len() as u64;
+        let kept = Vec::from_iter((0..lines.len()).filter(|at| given[*at].is_some()));
+        let mut given = Vec::from_iter(given.into_iter().flatten());
+        if !self.defaults.is_empty() {
+            let is_wanted = |row: usize, place| lines[kept[row]].is_default(place);
+            let filled = Box::pin(self.defaults.fill(&mut given, is_wanted, &self.running)).await;
+            filled.map_err(|error| error.context(self.context_of(first..=last)))?;
+        }
         let mut given = match &self.routine_checks {
             Some(checks) => Box::pin(project(checks, &self.running, given)).await?,
             None => given,
@@ -413,9 +410,9 @@ impl CopyIn {
         Box::pin(self.omitted.append_to(&mut given, &self.table, &self.running)).await?;
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
-        self.lines -= lines.len() as u64;
-        for (mut row, fields) in completed.into_iter().zip(lines) {
-            self.lines += 1;
+        for (mut row, at) in completed.into_iter().zip(kept) {
+            let fields = &lines[at];
+            self.lines = first + at as u64;
             if let Some(condition) = &self.condition
                 && Box::pin(project(condition, &self.running, vec![row.clone()])).await?[0] != [Datum::Bool(true)]
             {
@@ -433,6 +430,7 @@ impl CopyIn {
             }
             slice.give_way().await;
         }
+        self.lines = last;
         Ok(admitted)
     }
 
@@ -477,7 +475,7 @@ impl CopyIn {
         };
         let at_fault = error.column.as_ref().filter(|_| error.table.is_none()).and_then(|name| {
             let place = self.targets.iter().position(|target| self.table.columns[*target].name == *name)?;
-            Some((name.clone(), fields.get(place)?.as_deref()))
+            Some((name.clone(), fields.get(place)?.text()))
         });
         let table = &self.table.name;
         let context = match at_fault {
@@ -486,7 +484,8 @@ impl CopyIn {
             }
             Some((column, None)) => format!("COPY {table}, line {line}, column {column}: null input"),
             None => {
-                let values: Vec<&str> = fields.iter().map(|field| field.as_deref().unwrap_or("\\N")).collect();
+                let marker = |field: &Field| if *field == Field::Default { &*self.default_marker } else { "\\N" };
+                let values: Vec<&str> = fields.iter().map(|field| field.text().unwrap_or(marker(field))).collect();
                 let separator = if self.format == CopyFormat::Csv { "," } else { "\t" };
                 format!("COPY {table}, line {line}: \"{}\"", shortened(&values.join(separator), MAX_SHOWN))
             }
@@ -494,28 +493,35 @@ impl CopyIn {
         error.context(context)
     }
 
-    fn row(&self, fields: &Fields) -> Result<Row, SqlError> {
+    /// Parses a line. A field that asks for a default is NULL for now.
+    fn row(&self, fields: &Fields) -> Result<Row, LineError> {
+        let malformed = |message: String| Err(SqlError::new(code::BAD_COPY_FILE_FORMAT, message).into());
         if fields.count() > self.targets.len() {
-            return Err(SqlError::new(code::BAD_COPY_FILE_FORMAT, "extra data after last expected column"));
+            return malformed("extra data after last expected column".to_owned());
         }
-        if let Some(position) = self.targets.get(fields.count()) {
-            return Err(SqlError::new(
-                code::BAD_COPY_FILE_FORMAT,
-                format!("missing data for column \"{}\"", self.table.columns[*position].name),
-            ));
-        }
+
         let mut row = Vec::with_capacity(fields.count());
         for (at, (position, constraints)) in self.targets.iter().zip(&self.constraints).enumerate() {
             let column = &self.table.columns[*position];
-            let in_column = |error: SqlError| error.column(&column.name);
+            if at == fields.count() {
+                return malformed(format!("missing data for column \"{}\"", column.name));
+            }
+            if fields.is_default(at) {
+                self.defaults.require(at, &column.name)?;
+                row.push(Datum::Null);
+                continue;
+            }
+
             let (ty, typmod, settings) = (column.ty, column.typmod, &self.running.view.types);
             let value = match fields {
-                Fields::Text(fields) => fields[at].as_ref().map(|text| parse_text(text, ty, typmod, settings)),
+                Fields::Text(fields) => fields[at].text().map(|text| parse_text(text, ty, typmod, settings)),
                 Fields::Binary(values) => values[at].as_ref().map(|bytes| decode_binary(bytes, ty, typmod, settings)),
             };
-            let value = value.transpose().map_err(in_column)?.unwrap_or_default();
+            let value = value.transpose().map_err(|error| LineError::of_input(error.column(&column.name), at))?;
+            let value = value.unwrap_or_default();
             if let Some(constraints) = constraints.as_ref().filter(|_| self.routine_checks.is_none()) {
-                constraints.verify(&value, &self.running.eval_context()).map_err(in_column)?;
+                let verified = constraints.verify(&value, &self.running.eval_context());
+                verified.map_err(|error| LineError::of_domain(error.column(&column.name), at))?;
             }
             row.push(value);
         }

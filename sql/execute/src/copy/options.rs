@@ -7,6 +7,8 @@ use sql_error::{SqlError, code};
 use sql_parser::{CopyHeader, CopyOption};
 use sql_types::Encoding;
 
+use super::skipped::SkipOptions;
+
 /// How COPY data is laid out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyFormat {
@@ -29,6 +31,10 @@ pub struct CopyOptions {
     pub delimiter: u8,
     /// What stands for NULL.
     pub null: String,
+    /// What stands for a column's default.
+    pub default: Option<String>,
+    /// Set by `ON_ERROR ignore`.
+    pub(super) skipping: Option<SkipOptions>,
     /// The first line names the columns.
     pub header: bool,
     /// What encloses a field of CSV.
@@ -57,6 +63,7 @@ impl CopyOptions {
     pub fn read(options: &[CopyOption], is_output: bool) -> Result<CopyOptions, SqlError> {
         let (mut format, mut encoding) = (CopyFormat::Text, None);
         let (mut delimiter, mut null, mut quote, mut escape, mut header) = (None, None, None, None, CopyHeader::Off);
+        let mut default = None;
         for (at, option) in options.iter().enumerate() {
             if options[..at].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
                 return Err(SqlError::syntax("conflicting or redundant options"));
@@ -73,6 +80,8 @@ impl CopyOptions {
                 },
                 CopyOption::Delimiter(value) => delimiter = Some(*value),
                 CopyOption::Null(value) => null = Some(value.clone()),
+                CopyOption::Default(value) => default = Some(value.clone()),
+                CopyOption::OnError(_) | CopyOption::LogVerbosity(_) | CopyOption::RejectLimit(_) => {}
                 CopyOption::Header(value) => header = *value,
                 CopyOption::Quote(value) => quote = Some(*value),
                 CopyOption::Escape(value) => escape = Some(*value),
@@ -97,13 +106,19 @@ impl CopyOptions {
             encoding,
             delimiter: one_byte(delimiter, if csv { ',' } else { '\t' }, "delimiter")?,
             null: null.unwrap_or_else(|| if csv { String::new() } else { "\\N".to_owned() }),
+            default,
+            skipping: SkipOptions::read(options, is_output)?,
             header: header != CopyHeader::Off,
             quote,
             escape: one_byte(escape, char::from(quote), "escape")?,
             matches_header: header == CopyHeader::Match,
             forced: Vec::new(),
         };
+        if options.skipping.is_some() && format == CopyFormat::Binary {
+            return Err(SqlError::syntax("only ON_ERROR STOP is allowed in BINARY mode"));
+        }
         options.check_unambiguous()?;
+        options.check_default(is_output)?;
         Ok(options)
     }
 
@@ -133,19 +148,43 @@ impl CopyOptions {
         }
     }
 
+    /// Rejects a DEFAULT string that could not be told from other data.
+    fn check_default(&self, is_output: bool) -> Result<(), SqlError> {
+        let Some(default) = &self.default else { return Ok(()) };
+        let (code, message) = if self.format == CopyFormat::Binary {
+            (code::SYNTAX_ERROR, "cannot specify DEFAULT in BINARY mode")
+        } else if default.contains(['\r', '\n']) {
+            (code::INVALID_PARAMETER_VALUE, "COPY default representation cannot use newline or carriage return")
+        } else if is_output {
+            (code::FEATURE_NOT_SUPPORTED, "COPY DEFAULT cannot be used with COPY TO")
+        } else if default.contains(char::from(self.delimiter)) {
+            (code::FEATURE_NOT_SUPPORTED, "COPY delimiter character must not appear in the DEFAULT specification")
+        } else if self.format == CopyFormat::Csv && default.contains(char::from(self.quote)) {
+            (code::FEATURE_NOT_SUPPORTED, "CSV quote character must not appear in the DEFAULT specification")
+        } else if *default == self.null {
+            (code::FEATURE_NOT_SUPPORTED, "NULL specification and DEFAULT specification cannot be the same")
+        } else {
+            return Ok(());
+        };
+        Err(SqlError::new(code, message))
+    }
+
     /// The same with what these options force on the columns of these names.
     ///
     /// # Errors
     /// 42P10 where they name another.
     pub fn for_columns(self, names: &[&str], options: &[CopyOption]) -> Result<Self, SqlError> {
-        let quote = options.iter().any(|option| matches!(option, CopyOption::ForceQuote(None)));
-        let mut forced = vec![Forced { quote, ..Forced::default() }; names.len()];
+        let mut forced = vec![Forced::default(); names.len()];
         for option in options {
             let (word, columns, set): (_, _, fn(&mut Forced)) = match option {
-                CopyOption::ForceQuote(Some(columns)) => ("FORCE_QUOTE", columns, |field| field.quote = true),
+                CopyOption::ForceQuote(columns) => ("FORCE_QUOTE", columns, |field| field.quote = true),
                 CopyOption::ForceNotNull(columns) => ("FORCE_NOT_NULL", columns, |field| field.not_null = true),
                 CopyOption::ForceNull(columns) => ("FORCE_NULL", columns, |field| field.null = true),
                 _ => continue,
+            };
+            let Some(columns) = columns else {
+                forced.iter_mut().for_each(set);
+                continue;
             };
             for column in columns.iter().map(normalize) {
                 let message = format!("{word} column \"{column}\" not referenced by COPY");
@@ -170,6 +209,11 @@ fn check_use(options: &[CopyOption], csv: bool, is_output: bool) -> Result<(), S
                 let name = if matches!(option, CopyOption::Quote(_)) { "quote" } else { "escape" };
                 let message = format!("COPY {name} available only in CSV mode");
                 return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+            }
+            CopyOption::ForceNotNull(None) | CopyOption::ForceNull(None) if csv && is_output => {
+                let name = if matches!(option, CopyOption::ForceNull(_)) { "FORCE_NULL" } else { "FORCE_NOT_NULL" };
+                let message = format!("COPY {name} cannot be used with COPY TO");
+                return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
             }
             CopyOption::ForceQuote(_) => ("force quote", true),
             CopyOption::ForceNotNull(_) => ("force not null", false),

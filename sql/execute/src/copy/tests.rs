@@ -11,6 +11,8 @@ fn options(format: CopyFormat) -> CopyOptions {
         format,
         delimiter: if csv { b',' } else { b'\t' },
         null: if csv { String::new() } else { "\\N".into() },
+        default: None,
+        skipping: None,
         header: false,
         quote: b'"',
         escape: b'"',
@@ -33,13 +35,13 @@ fn cut(format: CopyFormat, data: &str, step: usize) -> Vec<Vec<Field>> {
 }
 
 fn some(text: &str) -> Field {
-    Some(text.to_owned())
+    Field::Text(text.to_owned())
 }
 
 #[test]
 fn text_is_cut_and_unescaped() {
     let data = "1\tone\n2\t\\N\n3\ta\\tb\\\\c\\nd\\x41\\101\n\\.\nafter\tthe end\n";
-    let rows = vec![vec![some("1"), some("one")], vec![some("2"), None], vec![some("3"), some("a\tb\\c\ndAA")]];
+    let rows = vec![vec![some("1"), some("one")], vec![some("2"), Field::Null], vec![some("3"), some("a\tb\\c\ndAA")]];
     for step in [1, 2, 3, 7, 1000] {
         assert_eq!(cut(CopyFormat::Text, data, step), rows, "in chunks of {step}");
     }
@@ -63,7 +65,7 @@ fn csv_is_cut_and_unquoted() {
     let data = "1,one\r\n2,\n3,\"\"\n4,\"a,\"\"b\"\"\nc\"\n5,last";
     let rows = vec![
         vec![some("1"), some("one")],
-        vec![some("2"), None],
+        vec![some("2"), Field::Null],
         vec![some("3"), some("")],
         vec![some("4"), some("a,\"b\"\nc")],
         vec![some("5"), some("last")],

@@ -57,8 +57,16 @@ impl Grammar<'_, '_> {
                 _ => CopyHeader::Off,
             }),
             "force_quote" => CopyOption::ForceQuote(self.forced_columns(Self::tuple)?),
-            "force_not_null" => CopyOption::ForceNotNull(self.tuple(Self::name)?),
-            "force_null" => CopyOption::ForceNull(self.tuple(Self::name)?),
+            "force_not_null" => CopyOption::ForceNotNull(self.forced_columns(Self::tuple)?),
+            "force_null" => CopyOption::ForceNull(self.forced_columns(Self::tuple)?),
+            "default" | "on_error" | "log_verbosity" | "reject_limit" if matches!(self.peek(), "," | ")") => {
+                return Err(SqlError::syntax(format!("{name} requires a parameter")));
+            }
+            "default" => CopyOption::Default(self.option_text()?),
+            "on_error" => CopyOption::OnError(self.option_text()?),
+            "log_verbosity" if self.take("default") => CopyOption::LogVerbosity("default".to_owned()),
+            "log_verbosity" => CopyOption::LogVerbosity(self.option_text()?),
+            "reject_limit" => CopyOption::RejectLimit(self.option_text()?),
             "delimiter" | "null" | "quote" | "escape" | "encoding" => text_option(&name, self.option_text()?)?,
             _ => return Err(self.at_token(SqlError::syntax(format!("option \"{name}\" not recognized")), first)),
         })
@@ -75,8 +83,8 @@ impl Grammar<'_, '_> {
             _ if self.take("freeze") => CopyOption::Freeze(true),
             _ if self.take("header") => CopyOption::Header(CopyHeader::On),
             _ if self.take("force quote") => CopyOption::ForceQuote(self.forced_columns(Self::list)?),
-            _ if self.take("force not null") => CopyOption::ForceNotNull(self.list(Self::name)?),
-            _ if self.take("force null") => CopyOption::ForceNull(self.list(Self::name)?),
+            _ if self.take("force not null") => CopyOption::ForceNotNull(self.forced_columns(Self::list)?),
+            _ if self.take("force null") => CopyOption::ForceNull(self.forced_columns(Self::list)?),
             _ => return Ok(None),
         }))
     }

@@ -16,6 +16,7 @@ use sql_execute::routines::Routines;
 use sql_execute::{RowStream, Running};
 use sql_parser::dml::Preparable;
 use sql_parser::{CopySource, CopyStatement, Statement, select_from};
+use sql_routine::Host;
 use sqlparser::ast::{self, CopyTarget};
 
 use super::{Outcome, Session};
@@ -71,6 +72,16 @@ impl Session {
     /// # Errors
     /// What parsing or writing the rows meets, or the routines that it calls.
     pub async fn write_copy(&mut self, copy: &mut CopyIn, data: Bytes, cancel: &CancelToken) -> Result<(), SqlError> {
+        let written = self.write_copy_data(copy, data, cancel).await;
+        self.report_skipped(copy).and(written)
+    }
+
+    /// Queues the notices about skipped rows. They count against the session's memory until they are sent.
+    fn report_skipped(&mut self, copy: &mut CopyIn) -> Result<(), SqlError> {
+        copy.take_notices().into_iter().try_for_each(|notice| self.send_notice("NOTICE", notice))
+    }
+
+    async fn write_copy_data(&mut self, copy: &mut CopyIn, data: Bytes, cancel: &CancelToken) -> Result<(), SqlError> {
         let (table, mut deadline) = (copy.table().clone(), copy.deadline());
         self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.write(data)).await?;
         if !copy.has_grown_large() {
@@ -87,9 +98,11 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::write_copy`].
-    pub async fn finish_copy(&mut self, copy: CopyIn, cancel: &CancelToken) -> Result<String, SqlError> {
+    pub async fn finish_copy(&mut self, mut copy: CopyIn, cancel: &CancelToken) -> Result<String, SqlError> {
         let (table, is_staged, mut deadline) = (copy.table().clone(), copy.is_staged(), copy.deadline());
-        let tag = self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.finish()).await?;
+        let tag = self.serve_copy((copy.routines(), table.id), &mut deadline, cancel, copy.finish()).await;
+        let tag = self.report_skipped(&mut copy).and(tag)?;
+        drop(copy);
         if is_staged {
             self.adopt_catalog()?;
             let mut ddl = self.ddl();
@@ -136,9 +149,14 @@ impl Session {
                 "partitioned table"
             }
             Ok(Some(RelationRef::Table(id)))
-                if let Some(table) = catalog.table(id).filter(|table| table.kind().has_query()) =>
+                if let Some(table) = catalog.table(id)
+                    && let Some(query) = &table.view =>
             {
-                table.kind().name()
+                match is_source && !table.is_plain_view() {
+                    true if query.is_populated => return Ok(()),
+                    true => return Err(unpopulated(table)),
+                    false => table.kind().name(),
+                }
             }
             _ => return Ok(()),
         };
@@ -169,6 +187,11 @@ impl Session {
         };
         Box::pin(self.query_rows(&statement.inner(query))).await
     }
+}
+
+fn unpopulated(view: &Table) -> SqlError {
+    let message = format!("cannot copy from unpopulated materialized view \"{}\"", view.name);
+    SqlError::new(code::FEATURE_NOT_SUPPORTED, message).hint("Use the REFRESH MATERIALIZED VIEW command.")
 }
 
 /// The positions of the columns that COPY FROM names; of all that it can fill, if it names none.
