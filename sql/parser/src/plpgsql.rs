@@ -52,6 +52,8 @@ pub enum Declaration {
     /// `[CONSTANT] type [COLLATE name] [NOT NULL] [:= default]`.
     Variable {
         ty: TypeSyntax,
+        /// Brackets or ARRAY follow `%TYPE` or `%ROWTYPE`.
+        is_array: bool,
         collation: Option<sqlparser::ast::ObjectName>,
         is_constant: bool,
         is_not_null: bool,

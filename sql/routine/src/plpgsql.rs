@@ -280,8 +280,11 @@ impl<'a, H: Host> Interpreter<'a, H> {
         declaration: &'a Declaration,
     ) -> Result<(), SqlError> {
         let (ty, is_constant, is_not_null, default) = match declaration {
-            Declaration::Variable { ty, collation, is_constant, is_not_null, default } => {
+            Declaration::Variable { ty, is_array, collation, is_constant, is_not_null, default } => {
                 let mut ty = self.declared_type(ty)?;
+                if *is_array {
+                    ty = crate::values::array_of(&self.context(), ty, name)?;
+                }
                 if let Some(name) = collation {
                     let context = self.host.context();
                     ty.collation = sql_bind::find_collation(&context.catalog, &context.session, name, ty.base)?;

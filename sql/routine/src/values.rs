@@ -26,6 +26,23 @@ pub(crate) fn variable_type(context: &Context, syntax: &TypeSyntax) -> Result<(R
     }
 }
 
+/// The type of a variable that is declared as `ty[]`. An array type stays as it is.
+pub(crate) fn array_of(context: &Context, ty: Type, variable: &str) -> Result<Type, SqlError> {
+    let declared = ty.declared();
+    if declared == PgType::Record {
+        let message = format!("variable \"{variable}\" has pseudo-type record[]");
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    if declared.is_array() {
+        return Ok(ty);
+    }
+
+    let missing =
+        || SqlError::new(code::UNDEFINED_OBJECT, format!("could not find array type for data type {declared}"));
+    let array = context.catalog.user_types().resolve(&declared.array().ok_or_else(missing)?.into())?;
+    Ok(Type { typmod: ty.typmod, collation: ty.collation, ..array })
+}
+
 /// The only value of the type `void`.
 pub(crate) fn void() -> Datum {
     Datum::Text(String::new())

@@ -125,6 +125,7 @@ impl<'g> Grammar<'g, '_> {
             return self.bound_cursor(body).map(Declaration::Cursor);
         }
         let (is_constant, ty) = (self.take("constant"), self.type_syntax()?);
+        let is_array = self.array_decoration()?;
         let collation = self.behind("collate", Self::qualified_name)?;
         let is_not_null = self.take("not null");
         let has_default = self.take(":=") || self.take("=") || self.take("default");
@@ -135,7 +136,20 @@ impl<'g> Grammar<'g, '_> {
                 "a variable must have a default value, since it's declared NOT NULL",
             ));
         }
-        Ok(Declaration::Variable { ty, collation, is_constant, is_not_null, default })
+        Ok(Declaration::Variable { ty, is_array, collation, is_constant, is_not_null, default })
+    }
+
+    /// `[ARRAY] [[length]] …`, and whether any of it is there. A type's name has already taken its own.
+    fn array_decoration(&mut self) -> Result<bool> {
+        let mut is_array = self.take("array");
+        while self.take("[") {
+            if !self.at("]") {
+                self.integer()?;
+            }
+            self.expect("]")?;
+            is_array = true;
+        }
+        Ok(is_array)
     }
 
     fn variable_name(&mut self) -> Result<String> {

@@ -149,6 +149,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             let error = is_stacked.then(|| self.handled("GET STACKED DIAGNOSTICS")).transpose()?;
             let text = match (&**item, error) {
                 ("row_count", None) => Some(self.row_count.to_string()),
+                ("pg_routine_oid", None) => Some(self.routine.map_or(0, |routine| routine.id).to_string()),
                 ("pg_context", _) => Some(self.error_context()),
                 ("returned_sqlstate", Some(error)) => Some(error.sqlstate().to_owned()),
                 ("message_text", Some(error)) => Some(error.message.clone()),

@@ -240,6 +240,11 @@ impl<'a, H: Host> Interpreter<'a, H> {
             let expected = fields_of_type(&context, &only.ty);
             let count = expected.as_ref().map_or(fields.len(), |expected| expected.len());
             self.check_field_counts(fields.len(), count)?;
+            if let Some(expected) = expected.filter(|_| row.is_empty() && only.ty.base != PgType::Record) {
+                // As in PostgreSQL, the nulls for a missing row are not checked against the domains of its fields.
+                let nulls = Datum::record(expected, vec![Datum::Null; count])?;
+                return self.assign_checked(only, (nulls, only.ty.base.into())).await;
+            }
             row.resize(count, Datum::Null);
             let fields = if count == fields.len() { fields.clone() } else { padded.take(count).cloned().collect() };
             let fields = if only.ty.base == PgType::Record { without_routine_checks(&context, fields) } else { fields };

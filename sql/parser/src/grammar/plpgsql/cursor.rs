@@ -148,12 +148,12 @@ impl Grammar<'_, '_> {
         Ok(Iteration::Cursor { record, arguments: self.cursor_arguments(&cursor, body)?, cursor })
     }
 
-    /// `[([name :=] value, …)]`. Returns the values in the order of the parameters.
+    /// `[([name {:= | =>}] value, …)]`. Returns the values in the order of the parameters.
     fn cursor_arguments(&mut self, cursor: &Target, body: &mut Body) -> Result<Vec<Sql>> {
         let parameters = body.cursor_parameters(cursor).unwrap_or_default();
         let invalid = |problem: &str| SqlError::syntax(format!("{problem} for cursor \"{}\"", cursor.join(".")));
         let written = self.optional_tuple(|grammar| {
-            let name = (grammar.peek_nth(1) == ":=").then(|| grammar.folded()).transpose()?;
+            let name = matches!(grammar.peek_nth(1), ":=" | "=>").then(|| grammar.folded()).transpose()?;
             if name.is_some() {
                 grammar.advance();
             }
