@@ -52,6 +52,26 @@ pub struct ReportOptions {
     pub settings: bool,
     /// The logical plan is shown instead of the physical one.
     pub logical: bool,
+    /// SERIALIZE: the rows are converted to this wire format, and measured.
+    pub serialize: Option<WireFormat>,
+}
+
+/// The format in which values are sent to a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WireFormat {
+    /// By output functions.
+    Text,
+    /// By send functions.
+    Binary,
+}
+
+/// The cost of converting a statement's rows for its client.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Serialization {
+    /// The time that the conversion took.
+    pub time: Duration,
+    /// The size of the rows' messages, without their headers.
+    pub bytes: u64,
 }
 
 /// A plan, and what is told of the statement as a whole.
@@ -63,6 +83,8 @@ pub struct Report {
     pub nodes: Vec<PlanNode>,
     /// The names and values for the option SETTINGS.
     pub settings: Vec<(&'static str, String)>,
+    /// What the option SERIALIZE has measured.
+    pub serialization: Serialization,
     /// What follows the plan, by label.
     pub summary: Vec<(&'static str, Property)>,
 }
@@ -201,6 +223,12 @@ pub fn modifying(mut nodes: Vec<PlanNode>, verb: &str, table: &str, done: Option
 }
 
 impl Report {
+    /// An empty report.
+    pub fn new(options: ReportOptions) -> Self {
+        let serialization = Serialization::default();
+        Report { options, nodes: Vec::new(), settings: Vec::new(), serialization, summary: Vec::new() }
+    }
+
     /// The rows that a client is sent.
     ///
     /// # Errors
@@ -233,8 +261,23 @@ impl Report {
             let settings = Vec::from_iter(self.settings.iter().map(|(name, value)| format!("{name} = '{value}'")));
             lines.push(0, &format!("Settings: {}", settings.join(", ")))?;
         }
-        summary.iter().try_for_each(|(label, value)| lines.push(0, &format!("{label}: {value}")))?;
+
+        let (planning, execution) = summary.split_at(summary.len().min(1));
+        let line = |(label, value): &(&str, Property)| format!("{label}: {value}");
+        let serialization = self.serialized().map(|(time, kilobytes, format)| {
+            let time = time.map(|time| format!("time={time}  ")).unwrap_or_default();
+            format!("Serialization: {time}output={kilobytes}kB  format={format}")
+        });
+        let mut rest = planning.iter().map(line).chain(serialization).chain(execution.iter().map(line));
+        rest.try_for_each(|text| lines.push(0, &text))?;
         Ok(lines.lines)
+    }
+
+    /// The time, the kilobytes and the format to show for SERIALIZE.
+    fn serialized(&self) -> Option<(Option<Property>, u64, &'static str)> {
+        let format = if self.options.serialize? == WireFormat::Text { "text" } else { "binary" };
+        let Serialization { time, bytes } = self.serialization;
+        Some((self.options.timing.then_some(Property::Time(time)), bytes.div_ceil(1024), format))
     }
 }
 

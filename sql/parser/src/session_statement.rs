@@ -57,11 +57,21 @@ pub enum Explained {
 }
 
 impl Explain {
-    /// Whether it executes its statement. Of several ANALYZE options the last one counts.
+    /// Whether it executes its statement.
     pub fn analyzes(&self) -> bool {
-        let is_analyze = |name: &str| ["analyze", "analyse"].iter().any(|word| name.eq_ignore_ascii_case(word));
-        let Some(option) = self.options.iter().rfind(|option| is_analyze(&option.name.value)) else { return false };
-        let is_on = |value: &Expr| sql_context::settings::boolean("analyze", value.to_string().trim_matches('\''));
-        option.arg.as_ref().is_none_or(|value| is_on(value).unwrap_or(false))
+        self.is_on(&["analyze", "analyse"])
+    }
+
+    /// Whether it has GENERIC_PLAN, so that the parameters of its statement need no values.
+    pub fn is_generic(&self) -> bool {
+        self.is_on(&["generic_plan"])
+    }
+
+    /// The value of a Boolean option with one of these names. The last mention counts.
+    fn is_on(&self, names: &[&str]) -> bool {
+        let is_it = |name: &str| names.iter().any(|known| name.eq_ignore_ascii_case(known));
+        let Some(option) = self.options.iter().rfind(|option| is_it(&option.name.value)) else { return false };
+        let parse = |value: &Expr| sql_context::settings::boolean("", value.to_string().trim_matches('\''));
+        option.arg.as_ref().is_none_or(|value| parse(value).unwrap_or(false))
     }
 }

@@ -28,6 +28,13 @@ pub(super) fn lines(
         report.settings.iter().try_for_each(|(name, value)| writer.property(name, &Property::Text(value.clone())))?;
         writer.close()?;
     }
+    if let Some((time, kilobytes, format)) = report.serialized() {
+        writer.open("Serialization", false)?;
+        time.iter().try_for_each(|time| writer.property("Time", time))?;
+        writer.property("Output Volume", &Property::Number(kilobytes.to_string()))?;
+        writer.property("Format", &Property::Text(format.to_owned()))?;
+        writer.close()?;
+    }
     summary.iter().try_for_each(|(label, value)| writer.property(label, value))?;
     writer.close()?;
     writer.close()?;

@@ -302,12 +302,9 @@ impl Session {
             if self.procedure.ended != transactions_ended && !mutation::is(Mutant::ProcedureRetried) {
                 return Err(procedure::without_retry(error));
             }
+            let needs_restart = error.retry == RetryScope::Transaction || error.unfinished_change.is_some();
             let may_restart = first && prepared.statement.properties().is_repeatable;
-            let again = match error.retry {
-                RetryScope::None => may_restart && error.unfinished_change.is_some(),
-                RetryScope::Statement => true,
-                RetryScope::Transaction => may_restart,
-            };
+            let again = error.retry == RetryScope::Statement || (needs_restart && may_restart);
             if !again || attempt >= ATTEMPTS || !Box::pin(mark.undo(self)).await {
                 return Err(error);
             }

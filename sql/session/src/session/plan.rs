@@ -370,6 +370,8 @@ fn plan(
         StatementKind::Cursor(CursorStatement::Declare { name, options, query }) => {
             Some((Plan::Cursor(Box::new(CursorPlan::bind(name, *options, query, binder)?)), None))
         }
+        // The parameters of the explained statement are not those of the EXPLAIN.
+        StatementKind::Explain(explain) if explain.is_generic() => None,
         StatementKind::Explain(Explain { statement: Explained::Statement(inner), creation, .. }) => {
             binder.where_reached(creation.is_none(), |binder| bind_only(inner, binder)).map(|()| None)?
         }

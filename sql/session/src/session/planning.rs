@@ -133,8 +133,13 @@ impl Session {
         statement: &Statement,
         given: &[Option<PgType>],
     ) -> Result<Arc<Planned>, SqlError> {
+        self.plan_rechecked(&self.request(statement, given, Purpose::Generic)).await
+    }
+
+    /// The same for any request.
+    pub(super) async fn plan_rechecked(&mut self, request: &PlanRequest) -> Result<Arc<Planned>, SqlError> {
         loop {
-            let planned = self.plan(statement, given).await?;
+            let planned = self.plan_request(request).await?;
             if !self.starts_rechecking(&planned.tables, &planned.past_reads, planned.calls_routines).await? {
                 return Ok(planned);
             }

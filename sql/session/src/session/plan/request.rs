@@ -27,6 +27,8 @@ pub(crate) struct PlanRequest {
 pub(crate) enum Purpose {
     /// One with any values, as part of a utility statement.
     Generic,
+    /// None: the plan that [`Purpose::Prepared`] gives with `force_generic_plan` is only explained.
+    Explained,
     /// All executions of a statement that a client or a routine has written. The plan may be only an outline.
     Prepared,
     /// Those with such values. The numbered parameters become constants.
@@ -62,7 +64,7 @@ impl PlanRequest {
             Purpose::Prepared if has_plan && PlanCacheMode::of(session) != PlanCacheMode::Generic => {
                 ParamValues::Awaited
             }
-            Purpose::Prepared | Purpose::Generic => ParamValues::Any,
+            Purpose::Prepared | Purpose::Generic | Purpose::Explained => ParamValues::Any,
         }
     }
 

@@ -24,6 +24,7 @@ const OPTIONS: ReportOptions = ReportOptions {
     summary: false,
     settings: false,
     logical: false,
+    serialize: None,
 };
 
 /// `None` for a very large statement. A failure here must not fail the statement.
@@ -33,7 +34,7 @@ pub(super) fn text(planned: &Planned, statement: &Statement, running: &Running) 
     }
     let print = || {
         let nodes = planned.plan.tree().map(|plan| Explanation::new(plan, running, Constants::Hidden).nodes());
-        Report { options: OPTIONS, nodes: nodes.unwrap_or_default(), settings: Vec::new(), summary: Vec::new() }.rows()
+        Report { nodes: nodes.unwrap_or_default(), ..Report::new(OPTIONS) }.rows()
     };
 
     let text = contained(planned.levels, || guarded(print)).ok()?.join("\n");

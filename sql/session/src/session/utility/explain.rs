@@ -1,81 +1,32 @@
 //! EXPLAIN: its options, and what it tells of the statement as a whole.
 
+mod options;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_context::Column;
 use sql_context::interrupt::guarded;
-use sql_context::settings::{Settings, boolean, definitions};
-use sql_error::{SqlError, code};
-use sql_execute::dml::program::WriteProgram;
+use sql_context::settings::{Settings, definitions};
+use sql_context::{Column, Row};
+use sql_error::SqlError;
 use sql_execute::executor::{Demand, Explanation, execute_for};
-use sql_execute::report::{Constants, Format, Property, Report, ReportOptions, modifying};
+use sql_execute::report::{Constants, Format, Property, Report, ReportOptions, Serialization, WireFormat, modifying};
 use sql_execute::{RowStream, Running, SessionSequences};
 use sql_parser::{Explain, Explained, Statement, StatementKind, TableStatement};
 use sql_plan::QueryPlan;
 use sql_routine::StatementResult;
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, TypeSettings, encode_binary, to_text};
+use tokio::time::Instant;
 use txn::{CommitOutcome, Cost, RegionTrace, Transaction};
 
+pub(super) use self::options::options;
 use super::create_as;
-use crate::session::plan::{Planned, Purpose};
+use crate::session::plan::{PlanRequest, Planned, Purpose};
 use crate::session::{Outcome, Prepared, RowsTag, Session};
 use crate::shared::Shared;
 
 /// The first of the summary's last lines: how many requests to ranges were waited for one after the other.
 const ROUNDS: &str = "Rounds";
-
-/// The options of an EXPLAIN. BUFFERS and WAL are taken and add nothing, as where PostgreSQL has nothing to tell of them.
-pub(in crate::session) fn options(explain: &Explain) -> Result<ReportOptions, SqlError> {
-    let (mut analyze, mut verbose, mut costs, mut timing, mut summary, mut format) =
-        (false, false, true, None, None, Format::Text);
-    let (mut settings, mut logical) = (false, false);
-    for option in &explain.options {
-        let name = sql_bind::normalize(&option.name);
-        let value = option.arg.as_ref().map(|value| value.to_string().trim_matches('\'').to_lowercase());
-        let is_on = || {
-            boolean(&name, value.as_deref().unwrap_or("on"))
-                .map_err(|_| SqlError::syntax(format!("{name} requires a Boolean value")))
-        };
-        match (name.as_str(), value.as_deref()) {
-            ("analyze" | "analyse", _) => analyze = is_on()?,
-            ("verbose", _) => verbose = is_on()?,
-            ("costs", _) => costs = is_on()?,
-            ("timing", _) => timing = Some(is_on()?),
-            ("summary", _) => summary = Some(is_on()?),
-            ("settings", _) => settings = is_on()?,
-            ("logical", _) => logical = is_on()?,
-            ("buffers" | "wal", _) => _ = is_on()?,
-            ("format", Some("text")) => format = Format::Text,
-            ("format", Some("json")) => format = Format::Json,
-            ("format", Some("xml")) => format = Format::Xml,
-            ("format", Some("yaml")) => format = Format::Yaml,
-            ("format", Some(other)) => {
-                let message = format!("unrecognized value for EXPLAIN option \"format\": \"{other}\"");
-                return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
-            }
-            ("format", None) => return Err(SqlError::syntax("format requires a parameter")),
-            _ => return Err(SqlError::syntax(format!("unrecognized EXPLAIN option \"{name}\""))),
-        }
-    }
-    if timing == Some(true) && !analyze {
-        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "EXPLAIN option TIMING requires ANALYZE"));
-    }
-    if logical && explain.options.len() > 1 {
-        let message = "EXPLAIN option LOGICAL cannot be combined with other options";
-        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
-    }
-    Ok(ReportOptions {
-        logical,
-        settings,
-        format,
-        analyze,
-        verbose,
-        costs,
-        timing: timing.unwrap_or(analyze),
-        summary: summary.unwrap_or(analyze),
-    })
-}
 
 /// The one column of an EXPLAIN. XML is sent as text, for lack of the type.
 pub(super) fn columns(options: ReportOptions) -> Arc<[Column]> {
@@ -109,7 +60,7 @@ impl Session {
         }
         let settings = listed_settings(options, &self.settings.base().settings);
         let summary = vec![("Planning Time", Property::Time(self.since(begun)))];
-        let mut report = Report { options, nodes: Vec::new(), settings, summary };
+        let mut report = Report { settings, summary, ..Report::new(options) };
         self.use_planned(&planned).await?;
         let _immediate_checks = self.check_at_once_unless_plain(&planned);
         let (mut running, begun) = (self.running_plan(&planned, &params), self.shared.database.now()?);
@@ -124,8 +75,9 @@ impl Session {
         running.profile = (options.analyze && creation.is_none()).then(Arc::default);
         let explanation = guarded(|| Ok(Explanation::new(plan, &running, Constants::Shown)))?;
         if running.profile.is_some() {
-            let executed = Box::pin(execute_and_discard(plan, planned.program.as_deref(), running.clone()));
-            sql_routine::serve(self, running.routines.clone(), &planned.tables, executed).await?;
+            let executed = Box::pin(execute_and_discard(plan, &planned, running.clone(), options.serialize));
+            report.serialization =
+                sql_routine::serve(self, running.routines.clone(), &planned.tables, executed).await?;
         }
         report.nodes = guarded(|| Ok(explanation.nodes()))?;
 
@@ -179,6 +131,11 @@ impl Session {
         given: &[Option<PgType>],
         params: &[Datum],
     ) -> Result<Arc<Planned>, SqlError> {
+        if explain.is_generic() {
+            let request = self.request(statement, given, Purpose::Explained);
+            return self.plan_rechecked(&PlanRequest { variables: None, ..request }).await;
+        }
+
         let prepared = match &explain.statement {
             Explained::Execute(execute) => self.prepared(&sql_bind::normalize(&execute.name))?,
             Explained::Statement(_) => {
@@ -195,18 +152,47 @@ impl Session {
     }
 }
 
+/// Executes a plan. With a format, also converts its rows as for a client.
 async fn execute_and_discard(
     plan: &Arc<QueryPlan>,
-    program: Option<&WriteProgram>,
+    planned: &Planned,
     running: Running,
-) -> Result<(), SqlError> {
-    let mut rows = match program {
-        Some(program) if plan.mutation().is_some() => return program.modify(running).await.map(drop),
+    format: Option<WireFormat>,
+) -> Result<Serialization, SqlError> {
+    let view = running.view.clone();
+    let mut rows = match planned.program.as_deref() {
+        Some(program) if plan.mutation().is_some() => RowStream::kept(program.modify(running).await?.returned),
         Some(program) => program.query(running, Demand::All).await?,
         None => execute_for(plan, &running, Demand::All).await?,
     };
-    while rows.next_as_computed().await?.is_some() {}
-    Ok(())
+
+    let mut total = Serialization::default();
+    let Some((format, columns)) = format.zip(planned.columns.as_deref()) else {
+        while rows.next_as_computed().await?.is_some() {}
+        return Ok(total);
+    };
+    while let Some(batch) = rows.next().await? {
+        let begun = Instant::now();
+        for row in &batch {
+            total.bytes += guarded(|| message_bytes(row, columns, format, &view.types))? as u64;
+        }
+        total.time += begun.elapsed();
+    }
+    Ok(total)
+}
+
+/// The size of a DataRow message without its header: a count, and each value after its length.
+fn message_bytes(row: &Row, columns: &[Column], format: WireFormat, types: &TypeSettings) -> Result<usize, SqlError> {
+    let (encoding, mut bytes) = (types.style.encoding, Vec::new());
+    for (value, column) in row.iter().zip(columns).filter(|(value, _)| !value.is_null()) {
+        match format {
+            WireFormat::Text => {
+                bytes.extend_from_slice(&encoding.encode(&to_text(value, column.ty, column.typmod, types))?)
+            }
+            WireFormat::Binary => encode_binary(value, column.ty, column.typmod, encoding, &mut bytes)?,
+        }
+    }
+    Ok(2 + 4 * columns.len() + bytes.len())
 }
 
 /// What EXPLAIN ANALYZE says once its statement has been committed by itself.
