@@ -20,8 +20,8 @@ pub enum AccessStatement {
     Configure { role: Option<Owner>, database: Option<Ident>, change: SettingChange },
     /// `ALTER ROLE ALL [IN DATABASE database] change`.
     ConfigureAllRoles { database: Option<Ident>, change: SettingChange },
-    /// `GRANT role, … TO member, … [WITH ADMIN OPTION]`, `REVOKE [ADMIN OPTION FOR] role, … FROM member, …`.
-    Membership { roles: Vec<Owner>, change: GrantClauses },
+    /// `GRANT role, … TO member, … [WITH option value, …]`, `REVOKE [option OPTION FOR] role, … FROM member, …`.
+    Membership { roles: Vec<Owner>, change: GrantClauses, options: MembershipOptions },
     /// `GRANT … ON objects TO …`, `REVOKE … ON objects FROM …`.
     Privileges { privileges: Vec<NamedPrivilege>, class: ObjectClass, objects: GrantObjects, change: GrantClauses },
     /// `ALTER DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA schema, …]` and the same without objects.
@@ -57,6 +57,17 @@ pub enum RoleOption {
     Members(Vec<Owner>, bool),
 }
 
+/// The options of a membership that a statement names. `REVOKE … OPTION FOR` makes one false.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MembershipOptions {
+    /// ADMIN.
+    pub admin: Option<bool>,
+    /// INHERIT.
+    pub inherit: Option<bool>,
+    /// SET.
+    pub set: Option<bool>,
+}
+
 /// A privilege's name, which may be `all`, and the columns that it is about.
 pub type NamedPrivilege = (Ident, Vec<Ident>);
 
@@ -67,7 +78,7 @@ pub struct GrantClauses {
     pub is_grant: bool,
     /// To whom, or from whom.
     pub grantees: Vec<Owner>,
-    /// The right to pass it on is granted too, or is all that is revoked.
+    /// The right to pass a privilege on is granted too, or is all that is revoked.
     pub has_option: bool,
     /// `GRANTED BY role`.
     pub grantor: Option<Owner>,

@@ -65,7 +65,9 @@ mod tests;
 mod type_statement;
 mod visit;
 
-pub use access_statement::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, PolicyClauses, RoleOption};
+pub use access_statement::{
+    AccessStatement, GrantClauses, GrantObjects, MembershipOptions, NamedPrivilege, PolicyClauses, RoleOption,
+};
 pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
 pub use call_sites::{CallSite, call_sites};

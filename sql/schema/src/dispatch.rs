@@ -14,10 +14,9 @@ use sql_types::Datum;
 use sqlparser::ast;
 
 use crate::access::grant::{alter_default_privileges, grant_privileges};
+use crate::access::membership::grant_roles;
 use crate::access::policy::put_policy;
-use crate::access::role::{
-    alter_role, configure, configure_all_roles, create_role, drop_roles, grant_roles, rename_role,
-};
+use crate::access::role::{alter_role, configure, configure_all_roles, create_role, drop_roles, rename_role};
 use crate::access::schema_usage::require_schema_usage;
 use crate::comment::comment;
 use crate::context::{CommandTag, Ddl, done};
@@ -242,8 +241,8 @@ async fn run_access_statement(ddl: &mut Ddl<'_>, about: &AccessStatement) -> Res
         AccessStatement::ConfigureAllRoles { database, change } => {
             configure_all_roles(ddl, database.as_ref(), change).await
         }
-        AccessStatement::Membership { roles, change } => {
-            grant_roles(ddl, roles, change).await.and(done(format!("{} ROLE", verb(change))))
+        AccessStatement::Membership { roles, change, options } => {
+            grant_roles(ddl, roles, change, *options).await.and(done(format!("{} ROLE", verb(change))))
         }
         AccessStatement::Privileges { privileges, class, objects, change } => {
             grant_privileges(ddl, privileges, *class, objects, change).await.and(done(verb(change)))

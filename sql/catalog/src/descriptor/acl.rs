@@ -11,7 +11,7 @@ use sql_error::{SqlError, code};
 pub const PUBLIC: u32 = 0;
 
 /// The letter and the name of each privilege, by its bit. The order is PostgreSQL's, and part of the format on disk.
-const PRIVILEGES: [(char, &str); 14] = [
+const PRIVILEGES: [(char, &str); 15] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),
@@ -26,6 +26,7 @@ const PRIVILEGES: [(char, &str); 14] = [
     ('c', "CONNECT"),
     ('s', "SET"),
     ('A', "ALTER SYSTEM"),
+    ('m', "MAINTAIN"),
 ];
 
 /// A set of privileges.
@@ -49,6 +50,8 @@ impl Privileges {
     pub const CONNECT: Privileges = Privileges(1 << 11);
     pub const SET: Privileges = Privileges(1 << 12);
     pub const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
+    /// Stored from cluster version 6. A table's owner always has it, whatever the ACL says.
+    pub const MAINTAIN: Privileges = Privileges(1 << 14);
 }
 
 impl Privileges {
@@ -128,7 +131,12 @@ pub enum ObjectKind {
 }
 
 impl ObjectKind {
-    /// The privileges that there are on such an object.
+    /// The privileges that can be granted on such an object.
+    pub fn grantable(self) -> Privileges {
+        self.privileges() | if self == ObjectKind::Table { Privileges::MAINTAIN } else { Privileges::NONE }
+    }
+
+    /// The same without MAINTAIN: what ALL means in PostgreSQL 15, and what a default ACL lists for the owner.
     pub fn privileges(self) -> Privileges {
         Privileges::of_letters(match self {
             ObjectKind::Table => "arwdDxt",

@@ -24,6 +24,8 @@ pub const MONITOR_OID: u32 = 3373;
 pub const READ_ALL_SETTINGS_OID: u32 = 3374;
 /// Its members may run CHECKPOINT, from the same version on.
 pub const CHECKPOINT_OID: u32 = 4544;
+/// Its members have MAINTAIN on all tables, from the same version on.
+pub const MAINTAIN_OID: u32 = 6337;
 /// Its members may read backup destinations. No descriptor mentions it before cluster version 5.
 pub const READ_SERVER_FILES_OID: u32 = 4569;
 /// Its members may write to them, from the same version on.
@@ -85,7 +87,7 @@ pub struct RoleDescriptor {
     pub comment: Option<String>,
 }
 
-/// That a role is a member of another.
+/// That a role is a member of another. From cluster version 6 it can be so once for each grantor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The other one.
@@ -97,6 +99,19 @@ pub struct Membership {
     /// WITH ADMIN OPTION: the member may grant it to others.
     #[serde(rename = "is_admin")]
     pub is_admin: bool,
+    /// WITH INHERIT. `None` follows the member's INHERIT attribute, as in PostgreSQL 15. Needs cluster version 6.
+    #[serde(rename = "inherits", default, skip_serializing_if = "Option::is_none")]
+    pub inherits: Option<bool>,
+    /// WITH SET FALSE: it does not allow SET ROLE. Needs cluster version 6.
+    #[serde(rename = "forbids_set", default, skip_serializing_if = "std::ops::Not::not")]
+    pub forbids_set: bool,
+}
+
+impl Membership {
+    /// One without options.
+    pub fn new(role: u32, grantor: u32) -> Self {
+        Membership { role, grantor, is_admin: false, inherits: None, forbids_set: false }
+    }
 }
 
 impl RoleDescriptor {
@@ -124,12 +139,13 @@ impl RoleDescriptor {
             (READ_ALL_STATS_OID, "pg_read_all_stats"),
             (READ_ALL_SETTINGS_OID, "pg_read_all_settings"),
             (CHECKPOINT_OID, "pg_checkpoint"),
+            (MAINTAIN_OID, "pg_maintain"),
             (READ_SERVER_FILES_OID, "pg_read_server_files"),
             (WRITE_SERVER_FILES_OID, "pg_write_server_files"),
         ];
         let monitor = RoleDescriptor {
             memberships: [READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID]
-                .map(|role| Membership { role, grantor: SUPERUSER_OID, is_admin: false })
+                .map(|role| Membership::new(role, SUPERUSER_OID))
                 .into(),
             ..RoleDescriptor::new(MONITOR_OID, "pg_monitor")
         };
@@ -139,6 +155,16 @@ impl RoleDescriptor {
     /// Whether it is one of those.
     pub fn is_built_in(&self) -> bool {
         self.id <= ROOT_OID
+    }
+
+    /// Whether it has been granted a role WITH ADMIN OPTION.
+    pub fn administers(&self, role: u32) -> bool {
+        self.memberships.iter().any(|membership| membership.role == role && membership.is_admin)
+    }
+
+    /// Whether one of its memberships gives it that role's privileges without SET ROLE.
+    pub fn inherits_by(&self, membership: &Membership) -> bool {
+        membership.inherits.unwrap_or(self.inherits)
     }
 
     /// A session's note of it.

@@ -1,7 +1,8 @@
 //! Roles, and what each may do.
 //!
 //! ```text
-//!   a role ─ is a member of ─▶ roles ─ … ─▶      it may SET ROLE to any of them
+//!   a role ─ is a member of ─▶ roles ─ … ─▶
+//!          ─ as far as each has SET ─▶           it may SET ROLE to any of them
 //!          ─ as far as each INHERITs ─▶          its enabled roles: it has what was granted to these, or to PUBLIC, and owns what they own
 //! ```
 //!
@@ -17,9 +18,12 @@ use sql_error::{SqlError, code};
 use super::{Catalog, RelationRef};
 use crate::descriptor::{READ_ALL_DATA_OID, SIGNAL_BACKEND_OID, WRITE_ALL_DATA_OID};
 use crate::{
-    AclItem, BuiltIn, ColumnDescriptor, DATABASE_OWNER_OID, ObjectKind, PUBLIC, Privileges, READ_ALL_STATS_OID,
-    RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
+    AclItem, BuiltIn, ColumnDescriptor, DATABASE_OWNER_OID, MAINTAIN_OID, Membership, ObjectKind, PUBLIC, Privileges,
+    READ_ALL_STATS_OID, RoleDescriptor, RowSecurity, SUPERUSER_OID, Securable, TableDescriptor,
 };
+
+/// Whether a chain of roles continues through a role's membership.
+type Passes = fn(&RoleDescriptor, &Membership) -> bool;
 
 /// A role with those whose privileges it has.
 #[derive(Clone, Debug)]
@@ -83,33 +87,50 @@ impl Catalog {
         let (is_superuser, bypasses_row_security) =
             (has(|role| role.is_superuser), has(|role| role.bypasses_row_security));
         let inherited =
-            if is_superuser { BTreeSet::new() } else { self.reached(id, database_id, |role| role.inherits) };
+            if is_superuser { BTreeSet::new() } else { self.reached(id, database_id, RoleDescriptor::inherits_by) };
         EnabledRoles { id, is_superuser, database_id, bypasses_row_security, ignores_force: false, inherited }
     }
 
     /// A role and all that it is a member of, however indirectly.
     pub fn memberships_of(&self, id: u32, database_id: u32) -> BTreeSet<u32> {
-        self.reached(id, database_id, |_| true)
+        self.reached(id, database_id, |_, _| true)
     }
 
     /// Whether a role may SET ROLE to another.
     pub fn may_become(&self, id: u32, other: u32, database_id: u32) -> bool {
-        self.role(id).is_some_and(|role| role.is_superuser) || self.memberships_of(id, database_id).contains(&other)
+        self.role(id).is_some_and(|role| role.is_superuser)
+            || self.reached(id, database_id, |_, membership| !membership.forbids_set).contains(&other)
+    }
+
+    /// Whether a role is a member of the same roles in another catalog, with the same explicit INHERIT and SET options.
+    pub fn has_same_memberships(&self, other: &Catalog, id: u32, database_id: u32) -> bool {
+        let chains: [Passes; 3] =
+            [|_, _| true, |_, membership| !membership.forbids_set, |_, membership| membership.inherits != Some(false)];
+        chains.into_iter().all(|passes| self.reached(id, database_id, passes) == other.reached(id, database_id, passes))
+    }
+
+    /// The grantor of a membership as PostgreSQL 18 records it. One without ADMIN OPTION has used a superuser's or
+    /// CREATEROLE's authority, which the bootstrap superuser stands for.
+    pub fn grantor_of_record(&self, membership: &Membership) -> u32 {
+        let grantor = self.role(membership.grantor).filter(|grantor| grantor.administers(membership.role));
+        grantor.map_or(SUPERUSER_OID, |grantor| grantor.id)
     }
 
     /// Whether a role may grant membership in another by the ADMIN OPTION.
     pub fn is_admin_of(&self, id: u32, other: u32) -> bool {
-        let roles = self.memberships_of(id, 0).into_iter().filter_map(|id| self.role(id));
-        roles.flat_map(|role| &role.memberships).any(|membership| membership.role == other && membership.is_admin)
+        self.memberships_of(id, 0).into_iter().filter_map(|id| self.role(id)).any(|role| role.administers(other))
     }
 
-    fn reached(&self, id: u32, database_id: u32, passes: impl Fn(&RoleDescriptor) -> bool) -> BTreeSet<u32> {
+    fn reached(&self, id: u32, database_id: u32, passes: Passes) -> BTreeSet<u32> {
         let database_owner = self.database_by_id(database_id).map(|database| database.owner);
         let (mut found, mut todo) = (BTreeSet::new(), vec![id]);
         while let Some(id) = todo.pop() {
-            if let Some(role) = self.role(id).filter(|role| found.insert(id) && passes(role)) {
-                todo.extend(role.memberships.iter().map(|membership| membership.role));
-                todo.extend((database_owner == Some(id)).then_some(DATABASE_OWNER_OID));
+            if let Some(role) = self.role(id).filter(|_| found.insert(id)) {
+                let implicit = (database_owner == Some(id)).then(|| Membership::new(DATABASE_OWNER_OID, SUPERUSER_OID));
+                let memberships = role.memberships.iter().chain(&implicit);
+                todo.extend(
+                    memberships.filter(|membership| passes(role, membership)).map(|membership| membership.role),
+                );
             }
         }
         found
@@ -256,7 +277,7 @@ impl EnabledRoles {
     /// The privileges that it has on an object.
     pub fn privileges_on(&self, object: Securable<'_>) -> Privileges {
         if self.is_superuser {
-            return object.kind.privileges();
+            return object.kind.grantable();
         }
         let of_role = |role, of_relations: &str| match object.kind {
             ObjectKind::Table | ObjectKind::Sequence if self.has(role) => Privileges::of_letters(of_relations),
@@ -264,12 +285,14 @@ impl EnabledRoles {
             _ => Privileges::NONE,
         };
         let implied = of_role(READ_ALL_DATA_OID, "r") | of_role(WRITE_ALL_DATA_OID, "awd");
-        (self.granted(object, |item| item.privileges) | implied) & object.kind.privileges()
+        let maintains = self.has(object.owner) || self.has(MAINTAIN_OID);
+        let implied = if maintains { implied | Privileges::MAINTAIN } else { implied };
+        (self.granted(object, |item| item.privileges) | implied) & object.kind.grantable()
     }
 
     /// Those that it may grant.
     pub fn grantable_on(&self, object: Securable<'_>) -> Privileges {
-        if self.has(object.owner) { object.kind.privileges() } else { self.granted(object, |item| item.grantable) }
+        if self.has(object.owner) { object.kind.grantable() } else { self.granted(object, |item| item.grantable) }
     }
 
     fn granted(&self, object: Securable<'_>, of: fn(&AclItem) -> Privileges) -> Privileges {
@@ -324,6 +347,18 @@ impl EnabledRoles {
         match self.has(object.owner) {
             true => Ok(()),
             false => Err(SqlError::denied(format!("must be owner of {} {}", object.word, object.name))),
+        }
+    }
+
+    /// Refuses unless it may analyze, reindex, cluster and refresh a table.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_maintenance(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        if self.may(table.securable(), Privileges::MAINTAIN) {
+            Ok(())
+        } else {
+            self.require_ownership(table.securable())
         }
     }
 

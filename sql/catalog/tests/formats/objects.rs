@@ -75,6 +75,11 @@ fn privileges() {
         },
     );
 
+    golden.json(
+        "Membership, with options",
+        Membership { inherits: Some(false), forbids_set: true, ..Membership::new(4, 10) },
+    );
+
     let all: Privileges = serde_json::from_str(&u16::MAX.to_string()).unwrap();
     for (privilege, _, name) in all.each() {
         golden.json(&format!("Privileges, {name}"), privilege);
@@ -254,7 +259,7 @@ fn role(golden: &mut Golden) -> RoleDescriptor {
         connection_limit: Some(2),
         password: Some("verifier".into()),
         valid_until: Some(3),
-        memberships: vec![golden.json("Membership", Membership { role: 4, grantor: 10, is_admin: true })],
+        memberships: vec![golden.json("Membership", Membership { is_admin: true, ..Membership::new(4, 10) })],
         settings: vec![(5, "timezone".into(), "UTC".into())],
         settings_of_all: Vec::new(),
         parameter_acls: BuiltInAcls::default(),

@@ -57,6 +57,7 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
             settings.style.encoding = Encoding::supported(&value)?;
             settings.style.encoding.name().clone_into(&mut value);
         }
+        "createrole_self_grant" if !is_list_of(&value, &["set", "inherit"]) => return Err(known.invalid(&value)),
         "restrict_nonsystem_relation_kind" => {
             let is_kind = |word: &str| matches!(&*word.trim().to_ascii_lowercase(), "" | "view" | "foreign-table");
             if !value.split(',').all(is_kind) {
@@ -73,6 +74,12 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
         _ => {}
     }
     Ok(value)
+}
+
+/// Whether a value is a list of names, each of which is one of these.
+fn is_list_of(value: &str, known: &[&str]) -> bool {
+    let are_known = |names: Vec<String>| names.iter().all(|name| known.contains(&name.as_str()));
+    value.trim().is_empty() || sql_types::identifiers::name_list(value).is_some_and(are_known)
 }
 
 /// Whether a value names optional checks of PL/pgSQL.

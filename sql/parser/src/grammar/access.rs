@@ -4,7 +4,7 @@ use sql_error::SqlError;
 use sqlparser::ast::{DropBehavior, Ident, Owner};
 
 use super::{Grammar, Result};
-use crate::{AccessStatement, GrantClauses, GrantObjects, NamedPrivilege, ObjectClass, RoleOption};
+use crate::{AccessStatement, GrantClauses, GrantObjects, MembershipOptions, NamedPrivilege, ObjectClass, RoleOption};
 
 const ROLE_ATTRIBUTES: [&str; 7] =
     ["superuser", "createdb", "createrole", "inherit", "login", "replication", "bypassrls"];
@@ -89,7 +89,11 @@ impl Grammar<'_, '_> {
                 grantor: None,
                 cascade: false,
             };
-            return Ok(AccessStatement::Membership { roles: vec![role], change });
+            return Ok(AccessStatement::Membership {
+                roles: vec![role],
+                change,
+                options: MembershipOptions::default(),
+            });
         }
         let database = self.behind("in database", Self::name)?;
         if database.is_some() || matches!(self.peek(), "set" | "reset") {
@@ -130,27 +134,28 @@ impl Grammar<'_, '_> {
 
     /// GRANT or REVOKE, of privileges or of roles.
     pub(super) fn grant(&mut self) -> Result<AccessStatement> {
-        let (is_grant, is_of_option, privileges) = self.granted()?;
+        let (is_grant, revoked_option, privileges) = self.granted()?;
         if !self.take("on") {
             if privileges.iter().any(|(_, columns)| !columns.is_empty()) {
                 return Err(SqlError::syntax("column names cannot be included in GRANT/REVOKE ROLE"));
             }
             let roles = privileges.into_iter().map(|(name, _)| Owner::Ident(name)).collect();
-            return Ok(AccessStatement::Membership { roles, change: self.grantees(is_grant, is_of_option, "admin")? });
+            return self.membership(roles, is_grant, revoked_option);
         }
         let (class, objects) = self.grant_objects()?;
         Ok(AccessStatement::Privileges {
             privileges,
             class,
             objects,
-            change: self.grantees(is_grant, is_of_option, "grant")?,
+            change: self.privilege_clauses(is_grant, revoked_option)?,
         })
     }
 
-    /// `{GRANT | REVOKE [… OPTION FOR]} name [(column, …)], …`: whether it is GRANT, and whether that option is there.
-    fn granted(&mut self) -> Result<(bool, bool, Vec<NamedPrivilege>)> {
+    /// `{GRANT | REVOKE [… OPTION FOR]} name [(column, …)], …`: whether it is GRANT, and which option is revoked.
+    fn granted(&mut self) -> Result<(bool, Option<&'static str>, Vec<NamedPrivilege>)> {
         let is_grant = self.one_of([("grant", true), ("revoke", false)])?;
-        let is_of_option = !is_grant && (self.take("grant option for") || self.take("admin option for"));
+        let mut options = ["grant", "admin", "inherit", "set"].into_iter();
+        let revoked_option = options.find(|option| !is_grant && self.take(&format!("{option} option for")));
         let privileges = self.list(|grammar| {
             let name = match grammar.peek() {
                 _ if grammar.take("all privileges") => Ident::new("all"),
@@ -160,7 +165,7 @@ impl Grammar<'_, '_> {
             };
             Ok((name, grammar.optional_tuple(Self::name)?))
         })?;
-        Ok((is_grant, is_of_option, privileges))
+        Ok((is_grant, revoked_option, privileges))
     }
 
     fn grant_objects(&mut self) -> Result<(ObjectClass, GrantObjects)> {
@@ -194,16 +199,51 @@ impl Grammar<'_, '_> {
         Ok((class, GrantObjects::Named(self.list(Self::qualified_name)?)))
     }
 
-    /// `{TO | FROM} [GROUP] role, … [WITH option OPTION] [GRANTED BY role] [CASCADE | RESTRICT]`.
-    fn grantees(&mut self, is_grant: bool, is_of_option: bool, option: &str) -> Result<GrantClauses> {
-        self.expect(if is_grant { "to" } else { "from" })?;
-        let grantees = self.list(|grammar| {
-            grammar.take("group");
-            grammar.role_name()
-        })?;
-        let has_option = is_of_option || (is_grant && self.take(&format!("with {option} option")));
+    /// `grantees [WITH GRANT OPTION] [GRANTED BY role] [CASCADE | RESTRICT]`.
+    fn privilege_clauses(&mut self, is_grant: bool, revoked_option: Option<&str>) -> Result<GrantClauses> {
+        if let Some(option @ ("inherit" | "set")) = revoked_option {
+            return Err(SqlError::syntax(format!("{} OPTION FOR applies only to roles", option.to_uppercase())));
+        }
+        let grantees = self.grantees(is_grant)?;
+        let has_option = revoked_option.is_some() || (is_grant && self.take("with grant option"));
         let grantor = self.behind("granted by", Self::role_name)?;
         Ok(GrantClauses { is_grant, grantees, has_option, grantor, cascade: !is_grant && self.cascades() })
+    }
+
+    /// `grantees [WITH option {OPTION | TRUE | FALSE}, …] [GRANTED BY role] [CASCADE | RESTRICT]`.
+    fn membership(&mut self, roles: Vec<Owner>, is_grant: bool, revoked: Option<&str>) -> Result<AccessStatement> {
+        let grantees = self.grantees(is_grant)?;
+        let mut named = Vec::from_iter(revoked.map(|option| (option.to_owned(), false)));
+        if is_grant && self.take("with") {
+            let values = [("option", true), ("true", true), ("false", false)];
+            named = self.list(|grammar| Ok((grammar.folded()?, grammar.one_of(values)?)))?;
+        }
+
+        let mut options = MembershipOptions::default();
+        for (name, value) in named {
+            match &*name {
+                "admin" => options.admin = Some(value),
+                // Earlier releases took GRANT OPTION FOR too.
+                "grant" if !is_grant => options.admin = Some(value),
+                "inherit" => options.inherit = Some(value),
+                "set" => options.set = Some(value),
+                _ => return Err(SqlError::syntax(format!("unrecognized role option \"{name}\""))),
+            }
+        }
+
+        let grantor = self.behind("granted by", Self::role_name)?;
+        let cascade = !is_grant && self.cascades();
+        let change = GrantClauses { is_grant, grantees, has_option: false, grantor, cascade };
+        Ok(AccessStatement::Membership { roles, change, options })
+    }
+
+    /// `{TO | FROM} [GROUP] role, …`.
+    fn grantees(&mut self, is_grant: bool) -> Result<Vec<Owner>> {
+        self.expect(if is_grant { "to" } else { "from" })?;
+        self.list(|grammar| {
+            grammar.take("group");
+            grammar.role_name()
+        })
     }
 
     /// `DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA schema, …] {GRANT | REVOKE} … ON objects …`.
@@ -219,9 +259,9 @@ impl Grammar<'_, '_> {
                 break;
             }
         }
-        let (is_grant, is_of_option, privileges) = self.granted()?;
+        let (is_grant, revoked_option, privileges) = self.granted()?;
         self.expect("on")?;
-        let (class, change) = (self.one_of(PLURALS)?, self.grantees(is_grant, is_of_option, "grant")?);
+        let (class, change) = (self.one_of(PLURALS)?, self.privilege_clauses(is_grant, revoked_option)?);
         Ok(AccessStatement::DefaultPrivileges { roles, schemas, privileges, class, change })
     }
 }

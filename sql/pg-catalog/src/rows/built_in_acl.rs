@@ -7,7 +7,7 @@ use sql_catalog::{BuiltIn, FIRST_USER_ID, INFORMATION_SCHEMA_OID, PG_CATALOG_OID
 use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
-use super::roles::acl;
+use super::roles::{acl, acl_of};
 use super::{Context, Rows, SystemTable, char, class_id, layout, oid, text};
 
 /// Sets the ACL column in the rows that describe built-in objects.
@@ -37,7 +37,7 @@ pub(super) fn fill(table: &SystemTable, context: &Context, rows: &mut [Cow<'stat
             continue;
         }
         if current != previous.0 {
-            previous.1 = acl(context, &current);
+            previous.1 = acl_of(context, object.securable(&current));
             previous.0 = current;
         }
         row.to_mut()[acl_column] = previous.1.clone();
@@ -67,7 +67,7 @@ pub(super) fn pg_init_privs(table: &SystemTable, context: &Context) -> Vec<Row> 
         let initial = object.initial_acl();
         if let Some((class, id, _)) = object.address().filter(|_| !initial.is_default()) {
             let origin = if object.extension().is_some() { 'e' } else { 'i' };
-            rows.push([oid(id), class_id(class), char(origin), acl(context, &initial)]);
+            rows.push([oid(id), class_id(class), char(origin), acl_of(context, object.securable(&initial))]);
         }
     }
 

@@ -8,7 +8,7 @@ use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, SUPERUSER_OID, Table};
 use sql_context::Row;
 use sql_types::Datum;
 
-use super::roles::acl;
+use super::roles::acl_of;
 use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
 use crate::define::partition;
 use crate::deparse::Style;
@@ -78,7 +78,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
         let user = context.catalog.table(class.id);
         let view = user.and_then(|table| table.view.as_ref());
         let granted =
-            user.map(|table| &table.acl).or_else(|| context.catalog.sequence(class.id).map(|found| &found.acl));
+            user.map(|table| table.securable()).or_else(|| Some(context.catalog.sequence(class.id)?.securable()));
         rows.push([
             oid(class.id),
             text(class.name),
@@ -108,7 +108,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
             Datum::Bool(view.is_some()),
             Datum::Bool(user.is_some_and(|table| table.row_security.is_enabled)),
             Datum::Bool(user.is_some_and(|table| table.row_security.is_forced)),
-            granted.map_or(Datum::Null, |granted| acl(context, granted)),
+            granted.map_or(Datum::Null, |granted| acl_of(context, granted)),
             int4(pages),
             Datum::Bool(class.is_partition),
             Datum::Bool(class.has_children),

@@ -1,8 +1,10 @@
 //! Roles, what is granted to them, and the policies that are about them.
 
 use sql_catalog::pg_catalog::{Context, SystemTable, acl_text};
-use sql_catalog::{Acl, AclItem, BuiltIn, Command, ObjectKind, PUBLIC, Privileges, RoleDescriptor, ViewDefinition};
-use sql_context::Row;
+use sql_catalog::{
+    Acl, AclItem, BuiltIn, Command, ObjectKind, PUBLIC, Privileges, RoleDescriptor, Securable, ViewDefinition,
+};
+use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType};
 
 use super::{Rows, char, oid, optional, text, texts};
@@ -12,17 +14,31 @@ use crate::deparse::Style;
 /// What the views show for a password, whether there is one or not.
 const HIDDEN_PASSWORD: &str = "********";
 
-fn acl_items(context: &Context, items: &[AclItem]) -> Datum {
-    let written = items.iter().map(|item| {
+/// Prints the items of an ACL. PostgreSQL 15 lacks MAINTAIN, and 18 lists it for a table's owner.
+fn acl_items(context: &Context, items: &[AclItem], table_owner: Option<u32>) -> Datum {
+    let written = items.iter().filter_map(|item| {
+        let is_own = table_owner == Some(item.grantee) && item.grantor == item.grantee;
+        let shown = match context.version() {
+            PostgresVersion::V15 => item.privileges - Privileges::MAINTAIN,
+            _ if is_own => item.privileges | Privileges::MAINTAIN,
+            _ => item.privileges,
+        };
         let letter = |(one, letter, _)| format!("{letter}{}", if item.grantable.has_any(one) { "*" } else { "" });
-        text(acl_text(context, item.grantee, &item.privileges.each().map(letter).collect::<String>(), item.grantor))
+        let letters: String = shown.each().map(letter).collect();
+        (!shown.is_empty()).then(|| text(acl_text(context, item.grantee, &letters, item.grantor)))
     });
     Datum::array(PgType::Text, written.collect())
 }
 
-/// A column such as `relacl`.
+/// A column such as `nspacl`.
 pub(super) fn acl(context: &Context, acl: &Acl) -> Datum {
-    acl.0.as_ref().map_or(Datum::Null, |items| acl_items(context, items))
+    acl.0.as_ref().map_or(Datum::Null, |items| acl_items(context, items, None))
+}
+
+/// The same for an object that may be a table.
+pub(super) fn acl_of(context: &Context, object: Securable<'_>) -> Datum {
+    let table_owner = (object.kind == ObjectKind::Table).then_some(object.owner);
+    object.acl.0.as_ref().map_or(Datum::Null, |items| acl_items(context, items, table_owner))
 }
 
 /// What a role's sessions begin with in the database of this OID, or in all for 0.
@@ -139,10 +155,12 @@ pub(super) fn pg_auth_members(table: &SystemTable, context: &Context) -> Vec<Row
         Rows::new(table, ["oid", "roleid", "member", "grantor", "admin_option", "inherit_option", "set_option"]);
     for member in context.catalog.roles() {
         for of in &member.memberships {
-            // Nothing stores a membership's OID, so it is derived from the two roles.
-            let id = 0x8000_0000 | ((member.id << 15) ^ of.role);
-            let [admin, inherit, set] = [of.is_admin, member.inherits, true].map(Datum::Bool);
-            rows.push([oid(id), oid(of.role), oid(member.id), oid(of.grantor), admin, inherit, set]);
+            let of_record = context.catalog.grantor_of_record(of);
+            let grantor = if context.version() >= PostgresVersion::V18 { of_record } else { of.grantor };
+            // Nothing stores a membership's OID, so it is derived from the three roles.
+            let id = 0x8000_0000 | ((member.id << 15) ^ of.role ^ (of.grantor << 8));
+            let [admin, inherit, set] = [of.is_admin, member.inherits_by(of), !of.forbids_set].map(Datum::Bool);
+            rows.push([oid(id), oid(of.role), oid(member.id), oid(grantor), admin, inherit, set]);
         }
     }
     rows.finish()
@@ -183,7 +201,7 @@ pub(super) fn pg_default_acl(table: &SystemTable, context: &Context) -> Vec<Row>
             oid(default.role),
             oid(default.schema_id),
             char(kind),
-            acl_items(context, &default.items),
+            acl_items(context, &default.items, (default.kind == ObjectKind::Table).then_some(default.role)),
         ]);
     }
     rows.finish()

@@ -115,7 +115,7 @@ visit_fields! {
         plain: [name, is_superuser, inherits, creates_roles, creates_databases, can_log_in, replicates,
             bypasses_row_security, connection_limit, password, valid_until, settings_of_all, comment]
     }
-    Membership { ids: [role: Role, grantor: Role], nested: [], plain: [is_admin] }
+    Membership { ids: [role: Role, grantor: Role], nested: [], plain: [is_admin, inherits, forbids_set] }
     AclItem { ids: [grantee: Role, grantor: Role], nested: [], plain: [privileges, grantable] }
     DefaultPrivileges { ids: [id: Own, role: Role, schema_id: Reference], nested: [items], plain: [kind] }
 }

@@ -18,11 +18,13 @@ use sql_parser::{GrantClauses, GrantObjects, NamedPrivilege, ObjectClass};
 use sqlparser::ast::{Ident, Owner};
 
 use self::objects::{Target, find_targets};
+use crate::access::membership::follows_18;
 use crate::context::{CommandTag, Ddl, done};
 use crate::objects::ownership::{grantees, own_role, role_of, unsaid};
 use crate::objects::schema::{own_database, schema_named};
 
 const BUILT_IN_ACLS: Feature = Feature::v6("a privilege on a built-in object or a parameter");
+const MAINTAIN: Feature = Feature::v6("the MAINTAIN privilege");
 
 /// A changed descriptor, and the warnings for the client.
 type Changed = (Descriptor, Vec<SqlError>);
@@ -140,7 +142,7 @@ fn changed_acls(
     let roles = ddl.roles();
     let mut acls = Vec::from_iter(std::iter::once(whole.acl).chain(columns.iter().map(|(_, acl)| acl)).cloned());
 
-    for (column, privileges, is_all) in wanted(named, whole.kind)? {
+    for (column, privileges, is_all) in wanted(ddl, named, whole.kind, change)? {
         let position = column.map(|name| {
             columns.iter().position(|(own, _)| *own == Some(name.as_str())).ok_or_else(|| {
                 let message = format!("column \"{name}\" of relation \"{}\" does not exist", whole.name);
@@ -165,6 +167,11 @@ fn changed_acls(
         let skips_columns =
             !columns.is_empty() && !allowed.is_empty() && !allowed.has_any(ObjectKind::Column.privileges());
         warnings.extend(shortfall(false, whole.name, is_all && !change.is_grant && skips_columns, false));
+
+        if !change.is_grant && !is_all && allowed.has_any(Privileges::MAINTAIN) && grantees.contains(&whole.owner) {
+            let message = format!("the owner of \"{}\" keeps the MAINTAIN privilege", whole.name);
+            warnings.push(SqlError::new(code::PRIVILEGE_NOT_REVOKED, message));
+        }
 
         // Spelling out a default ACL would let any role lock the object.
         if allowed.is_empty() {
@@ -232,12 +239,17 @@ pub(crate) async fn alter_default_privileges(
         | ObjectClass::Aggregate
         | ObjectClass::Operator => ObjectKind::Routine,
     };
-    let [(None, privileges, _)] = wanted(named, kind)?[..] else {
+    let [(None, privileges, _)] = wanted(ddl, named, kind, change)?[..] else {
         return invalid("default privileges cannot be set for columns");
     };
     ddl.begin_ddl().await?;
     let roles = if roles.is_empty() { &[Owner::CurrentUser] } else { roles };
-    let roles = roles.iter().map(|role| own_role(ddl, role)).collect::<Result<Vec<_>, _>>()?;
+    let has_privileges_of =
+        |role: &Owner| role_of(ddl, role).ok().map(|role| role.id).filter(|id| ddl.roles().has(*id));
+    let roles = roles
+        .iter()
+        .map(|role| has_privileges_of(role).map_or_else(|| own_role(ddl, role), Ok))
+        .collect::<Result<Vec<_>, _>>()?;
     let mut schemas = schemas
         .iter()
         .map(|name| schema_named(ddl, &normalize(name)).map(|schema| schema.id))
@@ -269,14 +281,23 @@ pub(crate) async fn alter_default_privileges(
 }
 
 /// The requested privileges for this kind of object. Those on the whole object come first.
-fn wanted(named: &[NamedPrivilege], kind: ObjectKind) -> Result<Vec<Wanted>, SqlError> {
+fn wanted(
+    ddl: &Ddl<'_>,
+    named: &[NamedPrivilege],
+    kind: ObjectKind,
+    change: &GrantClauses,
+) -> Result<Vec<Wanted>, SqlError> {
+    // Under PostgreSQL 15, GRANT ALL gives no privilege that the ACL would not show.
+    let all_of = if change.is_grant && !follows_18(ddl) { ObjectKind::privileges } else { ObjectKind::grantable };
     let mut all: Vec<Wanted> = Vec::new();
     for (name, columns) in named {
         let (name, kind) = (normalize(name), if columns.is_empty() { kind } else { ObjectKind::Column });
         let unknown = || SqlError::syntax(format!("unrecognized privilege type \"{name}\""));
-        let privileges =
-            if name == "all" { kind.privileges() } else { Privileges::named(&name).ok_or_else(unknown)? };
-        if !kind.privileges().has_any(privileges) {
+        let privileges = if name == "all" { all_of(kind) } else { Privileges::named(&name).ok_or_else(unknown)? };
+        if privileges == Privileges::MAINTAIN {
+            ddl.node.cluster.require(MAINTAIN)?;
+        }
+        if !kind.grantable().has_any(privileges) {
             let message =
                 format!("invalid privilege type {} for {}", name.to_uppercase(), format!("{kind:?}").to_lowercase());
             return Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
@@ -301,6 +322,8 @@ fn apply(
     change: &GrantClauses,
 ) -> Result<(), SqlError> {
     for grantee in grantees {
+        // The owner's MAINTAIN is implicit, so that its default ACL stays that of earlier releases.
+        let privileges = if *grantee == owner { privileges - Privileges::MAINTAIN } else { privileges };
         let item = AclItem::new(*grantee, grantor, privileges);
         match (change.is_grant, change.has_option) {
             (true, false) => grant(items, item),

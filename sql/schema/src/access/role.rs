@@ -1,16 +1,17 @@
-//! CREATE, ALTER and DROP ROLE, role membership, and default settings of roles and databases.
+//! CREATE, ALTER and DROP ROLE, and default settings of roles and databases.
 //!
 //! Source: PostgreSQL 15 manual on these statements, also for who may use them.
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
+use sql_catalog::{CatalogPart, Descriptor, RoleDescriptor, SUPERUSER_OID};
 use sql_context::settings::shown_name;
 use sql_error::{SqlError, code};
-use sql_parser::{GrantClauses, RoleOption, SettingChange};
+use sql_parser::{GrantClauses, MembershipOptions, RoleOption, SettingChange};
 use sql_types::{Datum, PgType, parse_text};
 use sqlparser::ast::{Ident, Owner};
 
+use crate::access::membership::{grant_roles, grant_to_creator, has_attribute};
 use crate::access::password::Verifier;
 use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
@@ -22,11 +23,6 @@ const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
 
 /// The maximum number of dependent objects that an error of DROP ROLE lists.
 const LISTED_MAX: usize = 100;
-
-/// Whether the current role is a superuser or has the attribute. Attributes are not inherited.
-pub(crate) fn has_attribute(ddl: &Ddl<'_>, attribute: fn(&RoleDescriptor) -> bool) -> bool {
-    ddl.catalog().role(ddl.host.settings().user().id).is_some_and(|role| role.is_superuser || attribute(role))
-}
 
 /// Requires CREATEROLE, or SUPERUSER if the target role is a superuser.
 fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
@@ -67,17 +63,21 @@ pub(crate) async fn create_role(
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     check_name_is_new(ddl, &name)?;
     role.id = ddl.node.manager.allocate_id().await?;
+    let id = role.id;
     ddl.put_descriptor(Descriptor::Role(role)).await?;
+
     let own = [Owner::Ident(Ident::with_quote('"', name))];
     for option in options {
-        let (roles, grantees, has_option) = match option {
+        let (roles, grantees, is_admin) = match option {
             RoleOption::InRoles(roles) => (&roles[..], own.to_vec(), false),
             RoleOption::Members(members, is_admin) => (&own[..], members.clone(), *is_admin),
             _ => continue,
         };
-        grant_roles(ddl, roles, &GrantClauses { is_grant: true, grantees, has_option, grantor: None, cascade: false })
-            .await?;
+        let change = GrantClauses { is_grant: true, grantees, has_option: false, grantor: None, cascade: false };
+        let options = MembershipOptions { admin: is_admin.then_some(true), ..MembershipOptions::default() };
+        grant_roles(ddl, roles, &change, options).await?;
     }
+    grant_to_creator(ddl, id).await?;
     done("CREATE ROLE")
 }
 
@@ -218,58 +218,6 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
     lines.truncate(LISTED_MAX);
     let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
     if lines.is_empty() { Ok(()) } else { Err(needed(message).detail(lines.join("\n"))) }
-}
-
-/// GRANT or REVOKE of roles.
-pub(crate) async fn grant_roles(ddl: &mut Ddl<'_>, roles: &[Owner], change: &GrantClauses) -> Result<(), SqlError> {
-    ddl.begin_ddl_of(CatalogPart::Databases).await?;
-    let own = ddl.host.settings().user().id;
-    let grantor = change.grantor.as_ref().map_or(Ok(own), |role| role_of(ddl, role).map(|role| role.id))?;
-    if grantor != own && change.is_grant {
-        ddl.roles().require_superuser("set grantor")?;
-    }
-    for role in roles {
-        let role = role_of(ddl, role)?;
-        if role.is_superuser {
-            ddl.roles().require_superuser("alter superusers")?;
-        } else if !has_attribute(ddl, |own| own.creates_roles) && !ddl.catalog().is_admin_of(own, role.id) {
-            return Err(SqlError::denied(format!("must have admin option on role \"{}\"", role.name)));
-        }
-        for member in &change.grantees {
-            let mut member = RoleDescriptor::clone(&*role_of(ddl, member)?);
-            change_membership(ddl, &mut member, &role, change, grantor)?;
-            ddl.put_descriptor(Descriptor::Role(member)).await?;
-        }
-    }
-    Ok(())
-}
-
-fn change_membership(
-    ddl: &mut Ddl<'_>,
-    member: &mut RoleDescriptor,
-    role: &RoleDescriptor,
-    change: &GrantClauses,
-    grantor: u32,
-) -> Result<(), SqlError> {
-    let invalid = |message: String| Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
-    let says = |verb: &str| format!("role \"{}\" is {verb} a member of role \"{}\"", member.name, role.name);
-    match (member.memberships.iter().position(|of| of.role == role.id), change.is_grant) {
-        (None, false) => ddl.warning(SqlError::new(code::WARNING, says("not"))),
-        (Some(at), false) if change.has_option => member.memberships[at].is_admin = false,
-        (Some(at), false) => _ = member.memberships.remove(at),
-        (Some(at), true) if member.memberships[at].is_admin || !change.has_option => ddl.notice(says("already")),
-        (Some(at), true) => member.memberships[at] = Membership { role: role.id, grantor, is_admin: true },
-        (None, true) if role.id == DATABASE_OWNER_OID || member.id == DATABASE_OWNER_OID => {
-            return invalid(
-                "role \"pg_database_owner\" cannot have explicit members, nor be a member of any role".to_owned(),
-            );
-        }
-        (None, true) if ddl.catalog().memberships_of(role.id, 0).contains(&member.id) => {
-            return invalid(format!("role \"{}\" is a member of role \"{}\"", role.name, member.name));
-        }
-        (None, true) => member.memberships.push(Membership { role: role.id, grantor, is_admin: change.has_option }),
-    }
-    Ok(())
 }
 
 /// ALTER ROLE or ALTER DATABASE, with SET or RESET.

@@ -10,7 +10,7 @@ use sql_error::{SqlError, code};
 use sql_parser::RegionClauses;
 use sqlparser::ast;
 
-use crate::access::role::has_attribute;
+use crate::access::membership::has_attribute;
 use crate::context::{CommandTag, Ddl, done};
 use crate::databases::template::{TEMPLATES, Template};
 use crate::definitions::functions;

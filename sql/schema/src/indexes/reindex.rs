@@ -2,7 +2,7 @@
 //! the commit. A primary index holds the rows themselves, so it is rebuilt only if its collation version is outdated.
 
 use sql_bind::{find_table, name_parts};
-use sql_catalog::{Catalog, LockMode, RelationRef, pg_catalog};
+use sql_catalog::{Catalog, LockMode, MAINTAIN_OID, RelationRef, Securable, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -26,7 +26,8 @@ pub(crate) async fn reindex(
     match kind {
         ObjectType::Index => {
             let (table_id, index_id) = ddl.find_to_change(|catalog, view| find_index(catalog, view, name)).await?;
-            let change = Change::begin_as_owner(ddl, table_id, online).await?;
+            ddl.table_by_id(table_id).iter().try_for_each(|table| ddl.roles().require_maintenance(table))?;
+            let change = Change::begin(ddl, table_id, online).await?;
             if change.source.primary.id == index_id && !change.source.primary.has_outdated_keys() {
                 ddl.notice("REINDEX does nothing: the primary index is the table itself");
             }
@@ -45,7 +46,7 @@ pub(crate) async fn reindex(
             }
             found => {
                 let table = found?;
-                ddl.roles().require_ownership(table.securable())?;
+                ddl.roles().require_maintenance(&table)?;
                 for id in ddl.catalog().ids_with_partitions(table.id) {
                     let change = Change::begin(ddl, id, online).await?;
                     rebuild(ddl, statement, change, None).await?;
@@ -110,15 +111,18 @@ fn is_system_table(parts: &[String]) -> bool {
     }
 }
 
-/// The tables with and without indexes to rebuild in a schema or a database, which the current user must own.
+/// The tables with and without indexes to rebuild in a schema or a database, for its owner or `pg_maintain`.
 fn tables_in(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<(Vec<u32>, Vec<u32>), SqlError> {
     let (catalog, view) = (ddl.catalog(), ddl.view());
+    let roles = ddl.roles();
+    let require_owner =
+        |object: Securable<'_>| if roles.has(MAINTAIN_OID) { Ok(()) } else { roles.require_ownership(object) };
     let schema_ids: Vec<u32> = if kind == ObjectType::Database {
         let database = own_database(ddl)?;
         if database.name != name {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "can only reindex the currently open database"));
         }
-        ddl.roles().require_ownership(database.securable())?;
+        require_owner(database.securable())?;
         catalog
             .schemas()
             .filter(|schema| schema.database_id == database.id)
@@ -129,7 +133,7 @@ fn tables_in(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<(Vec<u32>, V
         Vec::new()
     } else {
         let schema = schema_named(ddl, name)?;
-        ddl.roles().require_ownership(schema.securable())?;
+        require_owner(schema.securable())?;
         vec![schema.id]
     };
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Acl, CHECKPOINT_OID, Catalog, Descriptor, MONITOR_OID, ObjectKind, OperatorDefinition, PUBLIC, Privileges,
-    READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID,
-    revoke,
+    Acl, CHECKPOINT_OID, Catalog, Descriptor, MAINTAIN_OID, MONITOR_OID, ObjectKind, OperatorDefinition, PUBLIC,
+    Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable,
+    WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
@@ -18,7 +18,7 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
 use crate::objects::dependents::drop_descriptors;
 
-const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint or pg_read_all_settings");
+const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint, pg_maintain or pg_read_all_settings");
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -42,11 +42,15 @@ pub(crate) fn grantees(ddl: &Ddl<'_>, roles: &[Owner]) -> Result<Vec<u32>, SqlEr
     roles.iter().map(|role| if is_public(role) { Ok(PUBLIC) } else { role_of(ddl, role).map(|role| role.id) }).collect()
 }
 
-/// The OID of a role, if the session is a member of it.
+/// The OID of a role, if the session may SET ROLE to it.
 pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
     let (role, session) = (role_of(ddl, role)?, ddl.host.settings());
-    match ddl.catalog().may_become(session.user().id, role.id, session.database_id) {
+    let catalog = ddl.catalog();
+    match catalog.may_become(session.user().id, role.id, session.database_id) {
         true => Ok(role.id),
+        false if catalog.memberships_of(session.user().id, session.database_id).contains(&role.id) => {
+            Err(SqlError::denied(format!("must be able to SET ROLE \"{}\"", role.name)))
+        }
         false => Err(SqlError::denied(format!("must be member of role \"{}\"", role.name))),
     }
 }
@@ -260,7 +264,10 @@ pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Resul
         ddl.node.cluster.require(Feature::BACKUP)?;
     }
     // Older nodes ignore the built-in membership of `pg_monitor`.
-    if roles.contains(&CHECKPOINT_OID) || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID) {
+    if roles.contains(&CHECKPOINT_OID)
+        || roles.contains(&MAINTAIN_OID)
+        || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID)
+    {
         ddl.node.cluster.require(NEW_ROLES)?;
     }
     Ok(())

@@ -86,9 +86,9 @@ fn with_descendants(ddl: &Ddl<'_>, table: &Table) -> Vec<u32> {
 /// Any one of these will do.
 fn needed_for(mode: LockMode) -> Privileges {
     Privileges::of_letters(match mode {
-        LockMode::AccessShare => "r",
-        LockMode::RowExclusive => "awdD",
-        _ => "wdD",
+        LockMode::AccessShare => "rm",
+        LockMode::RowExclusive => "awdDm",
+        _ => "wdDm",
     })
 }
 

@@ -97,7 +97,10 @@ pub(crate) async fn create_materialized_view(
 }
 
 pub(crate) async fn refresh(ddl: &mut Ddl<'_>, name: &ObjectName, with_data: bool) -> Result<CommandTag, SqlError> {
-    let mut table = ddl.table_to_change(&name_parts(name)?).await?.descriptor().clone();
+    let parts = name_parts(name)?;
+    let id = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?.id;
+    let mut table =
+        ddl.locked_table_if(id, |roles, table| roles.require_maintenance(table)).await?.descriptor().clone();
     let Some(view) = &mut table.view else { return Err(not_materialized(&table.name)) };
     view.is_populated = with_data;
     let table = ddl.put_emptied(table).await?;
@@ -111,12 +114,12 @@ pub(crate) async fn refresh(ddl: &mut Ddl<'_>, name: &ObjectName, with_data: boo
 pub(crate) async fn refresh_concurrently(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<CommandTag, SqlError> {
     let parts = name_parts(name)?;
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
-    ddl.roles().require_ownership(table.securable())?;
+    ddl.roles().require_maintenance(&table)?;
     crate::tables::lock_table::lock(ddl, &[table.id], LockMode::Exclusive, false).await?;
     // The view may have changed during the wait.
     let table = ddl.find_to_change(|catalog, view| find_table(catalog, view, &parts)).await?;
 
-    ddl.roles().require_ownership(table.securable())?;
+    ddl.roles().require_maintenance(&table)?;
     check_concurrent_refresh(&table)?;
     ddl.host.use_tables(&[table.id], &[(table.id, LockMode::RowExclusive)]).await?;
     let running = ddl.running(Arc::from([]));

@@ -3,6 +3,7 @@
 //! Each function takes a role, unless it is about the current user; an object; and names of privileges, of which one is enough. Roles and
 //! objects are given by name or by OID. A name that leads to nothing is an error, and such an OID gives NULL.
 
+use sql_context::PostgresVersion;
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, PgType};
 
@@ -51,7 +52,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("acldefault", PgType::TextArray, (2, 2), |context, arguments| {
         let kind = arguments[0].as_str().unwrap_or_default();
         let found = DEFAULT_PRIVILEGES.iter().find(|(known, ..)| *known == kind).zip(oid_argument(arguments, 1));
-        found.map_or(Datum::Null, |((_, of_all, of_owner), owner)| {
+        found.map_or(Datum::Null, |(&(_, of_all, of_owner), owner)| {
+            let of_owner = if kind == "r" && context.version() >= PostgresVersion::V18 { "arwdDxtm" } else { of_owner };
             let items = [(PUBLIC, of_all), (owner, of_owner)].into_iter().filter(|(_, granted)| !granted.is_empty());
             Datum::array(
                 PgType::Text,
@@ -138,7 +140,7 @@ fn unrecognized(name: &str) -> SqlError {
 fn has_one(roles: &EnabledRoles, objects: &[Securable<'_>], kind: ObjectKind, list: &Datum) -> Answer {
     let mut has = false;
     for (name, to_grant) in names_in(list) {
-        let privilege = Privileges::named(&name).filter(|one| kind.privileges().has_any(*one));
+        let privilege = Privileges::named(&name).filter(|one| kind.grantable().has_any(*one));
         let privilege = privilege.ok_or_else(|| unrecognized(&name))?;
         let held =
             |object: &Securable<'_>| if to_grant { roles.grantable_on(*object) } else { roles.privileges_on(*object) };
@@ -250,9 +252,10 @@ fn has_role(context: &Context, arguments: &[Datum]) -> Answer {
     let (other, mut has) = (role_id(context, &arguments[0])?, roles.is_superuser);
     for (name, to_grant) in names_in(&arguments[1]) {
         has |= match &*name {
-            "USAGE" | "MEMBER" if to_grant => context.catalog.is_admin_of(roles.id, other),
+            "USAGE" | "MEMBER" | "SET" if to_grant => context.catalog.is_admin_of(roles.id, other),
             "USAGE" => roles.has(other),
-            "MEMBER" => context.catalog.may_become(roles.id, other, context.session.database_id),
+            "MEMBER" => context.catalog.memberships_of(roles.id, context.session.database_id).contains(&other),
+            "SET" => context.catalog.may_become(roles.id, other, context.session.database_id),
             _ => return Err(unrecognized(&name)),
         };
     }

@@ -138,8 +138,7 @@ impl AccessChange<'_> {
             calls_routines || reads_catalogs || calls_built_in(&definition.query, |name| name == "pg_has_role");
 
         let database = self.session.database_id;
-        let has_same_memberships =
-            |id: u32| self.past.memberships_of(id, database) == self.planned.memberships_of(id, database);
+        let has_same_memberships = |id: u32| self.past.has_same_memberships(self.planned, id, database);
         let users = [reader_id(self.session), self.session.users.session.id];
 
         // The routines that a body calls are known only when it runs.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sql_bind::dml::find_column;
 use sql_bind::{find_table, name_parts, normalize};
-use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, Pin, Table, pg_catalog};
+use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, MAINTAIN_OID, Pin, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::Maintained;
@@ -36,7 +36,9 @@ impl Session {
         let mut tables = tables_of(named, &catalog, &view);
         tables.retain(|table| !skipped.contains(&table.id));
         let roles = catalog.enabled_in(&view);
-        for name in named.iter().filter_map(system_table).filter(|_| !roles.has(DATABASE_OWNER_OID)) {
+        for name in
+            named.iter().filter_map(system_table).filter(|_| !roles.has(DATABASE_OWNER_OID) && !roles.has(MAINTAIN_OID))
+        {
             let message = format!("skipping \"{name}\" --- only superuser or database owner can {verb} it");
             self.warning(SqlError::new(code::WARNING, message));
         }
@@ -45,7 +47,7 @@ impl Session {
         let mut has_published = false;
         for table in tables.into_iter().filter(|table| table.kind().has_storage()) {
             let name = &table.name;
-            if roles.require_ownership(table.securable()).is_err() && !roles.has(DATABASE_OWNER_OID) {
+            if roles.require_maintenance(&table).is_err() && !roles.has(DATABASE_OWNER_OID) {
                 let message = format!("skipping \"{name}\" --- only table or database owner can {verb} it");
                 self.warning(SqlError::new("01000", message));
             } else if catalog.is_private(table.id) {
@@ -95,12 +97,12 @@ impl Session {
             let name = match object {
                 Maintained::Relation(name, _) | Maintained::Index(name, _) => name,
                 Maintained::Database(name) => {
-                    let database = catalog.database(&normalize(name));
+                    let database = catalog.database(&normalize(name)).filter(|_| !roles.has(MAINTAIN_OID));
                     return database.map_or(Ok(()), |database| roles.require_ownership(database.securable()));
                 }
             };
             if let Ok(table) = find_table(&catalog, &view, &name_parts(name)?) {
-                roles.require_ownership(table.securable())?;
+                roles.require_maintenance(&table)?;
             }
         }
         Ok(())
@@ -144,7 +146,7 @@ async fn wait_for_tables(
 ) -> Result<Vec<u32>, SqlError> {
     let roles = session.roles();
     let mut tables = tables_of(named, &session.catalog(), &session.view());
-    tables.retain(|table| roles.has(table.owner) || roles.has(DATABASE_OWNER_OID));
+    tables.retain(|table| roles.require_maintenance(table).is_ok() || roles.has(DATABASE_OWNER_OID));
 
     // These statements begin no transaction, but a place in a queue needs a pin.
     let manager = session.shared.manager.clone();
