@@ -22,12 +22,17 @@ async fn a_newer_protocol_is_negotiated_down() -> Result<()> {
     let data = TempDir::new()?;
     let node = Node::start(data.path()).await?;
 
-    for (version, options, unknown) in [(0x3_0002, "", "\0\0\0\0"), (0x3_0000, "_pq_.x\0on\0", "\0\0\0\x01_pq_.x\0")] {
+    let negotiation = |version, unknown: &str| [vec![b'v'], packet(version, unknown.as_bytes())].concat();
+    for (version, options, negotiated) in [
+        (0x3_0002, "", Vec::new()),
+        (0x3_0003, "", negotiation(0x3_0002, "\0\0\0\0")),
+        (0x3_0000, "_pq_.x\0on\0", negotiation(0x3_0000, "\0\0\0\x01_pq_.x\0")),
+    ] {
         let mut socket = TcpStream::connect(("127.0.0.1", node.sql_port)).await?;
         socket.write_all(&packet(version, format!("user\0postgres\0{options}\0").as_bytes())).await?;
 
-        // NegotiateProtocolVersion, then AuthenticationOk.
-        let expected = [vec![b'v'], packet(0x3_0000, unknown.as_bytes()), vec![b'R'], packet(0, b"")].concat();
+        // NegotiateProtocolVersion if needed, then AuthenticationOk.
+        let expected = [negotiated, vec![b'R'], packet(0, b"")].concat();
         let mut answer = vec![0; expected.len()];
         socket.read_exact(&mut answer).await?;
         assert_eq!(answer, expected);

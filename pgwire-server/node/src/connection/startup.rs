@@ -17,8 +17,8 @@ use crate::wire::{Framed, StartupPacket, WireError, backend};
 /// A client that has not started its session within this time is let go.
 pub(super) const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Protocol 3.0. The manual calls the negotiated field a minor version, but PostgreSQL sends, and libpq expects, the whole number.
-const PROTOCOL_VERSION: i32 = 3 << 16;
+/// Protocol 3.2 differs from 3.0 only in that cancel keys may be longer than the four bytes of ours.
+const NEWEST_MINOR_VERSION: u16 = 2;
 
 /// What a client is connected by: a socket, or TLS over one.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}
@@ -124,15 +124,17 @@ async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> R
     }
 }
 
-/// Tells a client that asks for more than protocol 3.0 what it can have.
+/// Tells a client that asks for more than protocol 3.2 what it can have.
 fn negotiate_version<S>(framed: &mut Framed<S>, minor: u16, parameters: &[(String, String)])
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let unknown: Vec<String> =
         parameters.iter().filter(|(name, _)| name.starts_with("_pq_.")).map(|(name, _)| name.clone()).collect();
-    if minor > 0 || !unknown.is_empty() {
-        framed.send(&NegotiateProtocolVersion::new(PROTOCOL_VERSION, unknown));
+    if minor > NEWEST_MINOR_VERSION || !unknown.is_empty() {
+        // The manual calls the field a minor version, but PostgreSQL sends, and libpq expects, the whole number.
+        let version = (3 << 16) | i32::from(minor.min(NEWEST_MINOR_VERSION));
+        framed.send(&NegotiateProtocolVersion::new(version, unknown));
     }
 }
 

@@ -47,7 +47,7 @@ pub enum WireError {
     #[error("{}", .0.message)]
     Encoding(SqlError),
     /// The client speaks another major version.
-    #[error("unsupported frontend protocol {major}.{minor}: server supports 3.0")]
+    #[error("unsupported frontend protocol {major}.{minor}: server supports 3.0 to 3.2")]
     UnsupportedProtocol {
         /// Major version.
         major: u16,
