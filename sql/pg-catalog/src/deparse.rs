@@ -118,6 +118,6 @@ fn print(
 
     let names = Namespace::outermost(&tree, owner);
     let scope =
-        Scope { context, tree: &tree, names: &names, style, indent: 0, routine: None, print_query: query::subquery };
+        Scope { context, tree: &tree, names: &names, style, indent: 0, routine: None, omits_table: false, print_query: query::subquery };
     layout::finish(&text(scope), style != Style::Source)
 }

@@ -152,7 +152,7 @@ fn operand(scope: Scope<'_>, parent: &Node, position: usize) -> String {
 
 fn column(scope: Scope<'_>, range: RangeId, name: &str) -> String {
     let table = &scope.names.entry(range).name;
-    if table.is_empty() || (scope.names.is_single_row() && scope.tree[range].alias.is_none()) {
+    if table.is_empty() || scope.omits_table || (scope.names.is_single_row() && scope.tree[range].alias.is_none()) {
         return quote_identifier(name);
     }
     format!("{}.{}", quote_identifier(table), quote_identifier(name))

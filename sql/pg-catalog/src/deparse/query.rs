@@ -2,8 +2,9 @@
 
 use sql_catalog::definition::{
     Body, Constant, Cte, Grouping, Key, Lock, LockStrength, LockWait, NodeId, NodeKind, Query, QueryId, RangeId,
-    RangeKind, Select, SetOperator, Tree,
+    RangeKind, Root, Select, SetOperator, Tree,
 };
+use sql_context::PostgresVersion;
 use sql_context::names::quote_identifier;
 use sql_error::stack::level;
 
@@ -31,7 +32,7 @@ pub(super) fn query(outer: Scope<'_>, id: QueryId, columns: ColumnNames<'_>) -> 
     let this = &outer.tree[id];
     let from = if let Body::Select(select) = &this.body { &select.from[..] } else { &[] };
     let names = outer.names.nested(outer.tree, &outer.context.catalog, from);
-    let scope = Scope { names: &names, ..outer };
+    let scope = Scope { names: &names, omits_table: omits_table(outer, id, from), ..outer };
 
     level(|| {
         let body = match &this.body {
@@ -46,6 +47,16 @@ pub(super) fn query(outer: Scope<'_>, id: QueryId, columns: ColumnNames<'_>) -> 
         let locks = this.locks.iter().map(|clause| lock(scope, *clause, from));
         with(scope, this) + &body + &order_and_limit(scope, this, columns) + &String::from_iter(locks)
     })
+}
+
+/// PostgreSQL 18 does not qualify the columns in the outermost query of a view that reads a single table.
+fn omits_table(scope: Scope<'_>, id: QueryId, from: &[RangeId]) -> bool {
+    let is_join = |range: RangeId| matches!(scope.tree[range].kind, RangeKind::Join(_) | RangeKind::AliasedJoin { .. });
+    scope.context.version() >= PostgresVersion::V18
+        && !scope.is_source()
+        && scope.routine.is_none()
+        && scope.tree.root == Root::Query(id)
+        && matches!(from, [only] if !is_join(*only))
 }
 
 fn with(scope: Scope<'_>, query: &Query) -> String {
@@ -162,6 +173,7 @@ fn key(scope: Scope<'_>, select: &Select, columns: ColumnNames<'_>, key: Key) ->
     match position {
         Some(position) if repeats(position - 1) => position.to_string(),
         _ if !is_captured => text,
+        _ if scope.omits_table => self::key(Scope { omits_table: false, ..scope }, select, columns, key),
         Some(position) => position.to_string(),
         None => format!("({text})::{}", scope.type_name(&node.ty)),
     }

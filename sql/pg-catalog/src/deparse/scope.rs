@@ -35,6 +35,8 @@ pub(super) struct Scope<'a> {
     pub style: Style,
     /// The routine whose body this is.
     pub routine: Option<&'a RoutineDescriptor>,
+    /// Whether columns are printed without their table's name.
+    pub omits_table: bool,
     /// The indentation, in columns.
     pub indent: usize,
     /// Prints a subquery; the flag says that the outer query sees its column names. Expressions and FROM items call this
