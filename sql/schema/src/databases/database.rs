@@ -257,8 +257,8 @@ fn database_connection_limit(ddl: &Ddl<'_>, text: &str) -> Result<Option<u32>, S
 fn check_database_option(option: &str, value: &str) -> Result<(), SqlError> {
     let taken: &[&str] = match option {
         "encoding" => &["utf8", "utf-8", "unicode", "6"],
-        "locale" | "lc_collate" | "lc_ctype" | "icu_locale" => return Ok(()),
-        "locale_provider" => &["libc", "icu"],
+        "locale" | "lc_collate" | "lc_ctype" | "icu_locale" | "builtin_locale" => return Ok(()),
+        "locale_provider" => &["libc", "icu", "builtin"],
         "tablespace" => &["pg_default"],
         "strategy" => &["wal_log", "file_copy"],
         "collation_version" | "oid" => &[],

@@ -44,11 +44,29 @@ pub(crate) fn database_locale(catalog: &Catalog, options: &[(ast::Ident, ast::Ex
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("invalid locale name: \"{name}\"")));
     }
 
+    if given("locale_provider").is_some_and(|provider| provider.eq_ignore_ascii_case("builtin")) {
+        locale = built_in_locale(given("builtin_locale").or(given("locale")))?;
+    } else if given("builtin_locale").is_some() {
+        return Err(SqlError::new("42P17", "BUILTIN_LOCALE cannot be specified unless locale provider is builtin"));
+    }
+
     locale.icu = given("icu_locale");
     match (given("locale_provider").is_some_and(|provider| provider.eq_ignore_ascii_case("icu")), &locale.icu) {
         (true, None) => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "ICU locale must be specified")),
         (false, Some(_)) => Err(SqlError::new("42P17", "ICU locale cannot be specified unless locale provider is ICU")),
         _ => locale.collator(true).map(|_| locale),
+    }
+}
+
+/// A locale of PostgreSQL's provider `builtin`, as the C library's locale that behaves the same.
+fn built_in_locale(name: Option<String>) -> Result<Locale, SqlError> {
+    match name.as_deref() {
+        Some("C" | "C.UTF-8" | "C.UTF8") => Ok(Locale::new(name.clone(), name)),
+        Some("PG_UNICODE_FAST") => Err(SqlError::unsupported("the locale PG_UNICODE_FAST")),
+        Some(other) => {
+            Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("invalid locale name \"{other}\" for builtin provider")))
+        }
+        None => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "LOCALE or BUILTIN_LOCALE must be specified")),
     }
 }
 

@@ -71,6 +71,17 @@ pub(super) fn by_alias(class: ObjectClass, parts: &[String]) -> Option<&'static 
     }
 }
 
+/// The equivalent of a collation that PostgreSQL has added since version 15. Users' collations of that name come first.
+pub(super) fn by_newer_name(class: ObjectClass, parts: &[String]) -> Option<&'static SchemaObject> {
+    let (name, qualifiers) = parts.split_last()?;
+    match name.as_str() {
+        _ if qualifiers.last().is_some_and(|schema| schema != "pg_catalog") => None,
+        "unicode" => named(class, "und-x-icu"),
+        "pg_c_utf8" => named(class, "C.utf8"),
+        _ => None,
+    }
+}
+
 type Entry = (u32, String, ObjectDefinition);
 
 fn collations() -> impl Iterator<Item = Entry> {
