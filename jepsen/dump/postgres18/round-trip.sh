@@ -6,7 +6,7 @@
 # current directory.
 set -euo pipefail
 here=$(dirname "$0") source=$2 meridian=$3 target=$4
-export PATH=$1:$PATH PGHOST=127.0.0.1 PGUSER=postgres PGDATABASE=postgres PGTZ=UTC
+export PATH=$1:$PATH PGHOST=127.0.0.1 PGUSER=postgres PGDATABASE=postgres PGTZ=UTC PGMINPROTOCOLVERSION=3.2
 
 run() {
   psql -X -q -v ON_ERROR_STOP=1 -p "$@"
@@ -31,6 +31,13 @@ restore "$source" "$meridian"
 dump "$meridian"
 restore "$meridian" "$target"
 dump "$target"
+
+# Every describe command of psql must succeed.
+for command in d da dA dAc dAf dAo dAp db dc dconfig dC dd ddp dD des det deu dew dE df dF dFd dFp dFt dg di dl dL dm dn do \
+  dO dp dP drds drg dRp dRs ds dt dT du dv dx dX dy l z; do
+  echo "\\$command"
+  [[ $command == @(dd|ddp|dp|dF|dFp|drds|drg|dRp|dX|z) ]] || echo "\\$command+"
+done | run "$meridian" --dbname shop -f - >/dev/null
 
 for port in "$source" "$meridian" "$target"; do
   psql -X -p "$port" --dbname shop --echo-all -v VERBOSITY=sqlstate <"$here/answers.sql" >"$port.answers" 2>&1

@@ -345,8 +345,7 @@ impl Binder<'_> {
         let (catalog, session) = (self.context.catalog, self.context.session);
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let path = &self.path_for(parts[0]);
-        // Stored text was written for version 15.
-        let version = if self.is_stored_text { Default::default() } else { session.settings.postgres_version() };
+        let version = self.catalog_version();
         let system_table = |schema: &str, name: &str| pg_catalog::table_in(version, schema, name);
         let system = match parts[..] {
             [only] if !path.iter().any(|schema| schema == "pg_catalog") => {
@@ -404,10 +403,15 @@ impl Binder<'_> {
         }
     }
 
+    /// The version whose system tables names refer to. Stored text was written for version 15.
+    fn catalog_version(&self) -> sql_context::PostgresVersion {
+        if self.is_stored_text { Default::default() } else { self.context.session.settings.postgres_version() }
+    }
+
     /// The view of this name, if an extension of the database provides it.
     fn extension_view(&self, parts: &[&str]) -> Option<&'static SystemTable> {
         let (name, qualifiers) = parts.split_last()?;
-        let view = pg_catalog::table("pg_catalog", name)?;
+        let view = pg_catalog::table_in(self.catalog_version(), "pg_catalog", name)?;
         let home = self.schema_name(self.context.to_owned().extension_schema(view)?)?;
         qualifiers.last().is_none_or(|schema| [view.schema, home.as_str()].contains(schema)).then_some(view)
     }
