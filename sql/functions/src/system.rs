@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use PgType::{Bool, Int4, Name, Regtype, Text};
+use sql_catalog::Extension;
 use sql_catalog::pg_catalog::{self, SystemTable, acl_item_in};
 use sql_context::settings::names_user;
 use sql_error::{SqlError, checkpoint, code};
@@ -11,6 +12,7 @@ use sql_types::{Datum, PgType};
 use super::registry::{Arg, Call, Registry, Ret, fields_of, text};
 
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
+const EXTENSION: &[(&str, PgType)] = &[("name", Name), ("default_version", Text), ("comment", Text)];
 const GRANT: &[(&str, PgType)] =
     &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
 static SETTING: LazyLock<Vec<(&str, PgType)>> =
@@ -181,6 +183,12 @@ fn settings(r: &mut Registry) {
     r.set("pg_show_all_settings", &[], Ret::Columns(&SETTING), |call, _| {
         let (fields, rows) = (fields_of(&SETTING), pg_catalog::pg_settings(pg_settings(), &call.context.to_owned()));
         Ok(Box::new(rows.into_iter().map(move |row| Datum::record(fields.clone(), row))))
+    })
+    .stable();
+    r.set("pg_available_extensions", &[], Ret::Columns(EXTENSION), |_, _| {
+        let (fields, all) = (fields_of(EXTENSION), Extension::all().iter().chain([&Extension::PLPGSQL.0]));
+        let values = all.map(|known| [known.name, known.version, known.comment].map(Datum::from));
+        Ok(Box::new(values.map(move |values| Datum::record(fields.clone(), values.into()))))
     })
     .stable();
     r.strict("current_setting", &[Text], Text, |call, a| {

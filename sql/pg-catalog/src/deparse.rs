@@ -117,7 +117,15 @@ fn print(
     }
 
     let names = Namespace::outermost(&tree, owner);
-    let scope =
-        Scope { context, tree: &tree, names: &names, style, indent: 0, routine: None, omits_table: false, print_query: query::subquery };
+    let scope = Scope {
+        context,
+        tree: &tree,
+        names: &names,
+        style,
+        indent: 0,
+        routine: None,
+        omits_table: false,
+        print_query: query::subquery,
+    };
     layout::finish(&text(scope), style != Style::Source)
 }

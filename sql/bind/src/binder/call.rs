@@ -32,7 +32,7 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
+pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 31] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::TransactionId),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
@@ -52,6 +52,7 @@ pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 30] = [
     ("nextval", &[PgType::Regclass], PgType::Int8, Effect::NextVal),
     ("currval", &[PgType::Regclass], PgType::Int8, Effect::CurrVal),
     ("pg_sequence_last_value", &[PgType::Regclass], PgType::Int8, Effect::SequenceLastValue),
+    ("pg_get_sequence_data", &[PgType::Regclass], PgType::Record, Effect::SequenceData),
     ("lastval", &[], PgType::Int8, Effect::LastVal),
     ("setval", &[PgType::Regclass, PgType::Int8], PgType::Int8, Effect::SetVal),
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
@@ -384,6 +385,8 @@ impl Binder<'_> {
             self.record_replacement(&args[0], &sequence);
             args[0] = sequence;
         }
+        let result =
+            if effect == Effect::SequenceData { Type::record(Effect::sequence_fields()) } else { result.into() };
         Ok(Expr::new(Op::Effect(effect), self.coerce_all(args, wanted)?, result))
     }
 

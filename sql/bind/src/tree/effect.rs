@@ -1,5 +1,7 @@
 //! The built-in functions that the executor computes itself.
 
+use sql_types::{Field, PgType};
+
 /// The functions that need more of the node than a row's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -19,6 +21,8 @@ pub enum Effect {
     SequenceIsCalled,
     /// The column `last_value` of a sequence: the first value then.
     SequenceValue,
+    /// `pg_get_sequence_data`: both columns as a row.
+    SequenceData,
     /// `pg_sleep` and `pg_sleep_for`.
     Sleep,
     /// `clock_timestamp`.
@@ -56,6 +60,14 @@ pub enum Effect {
     ResetCounters,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
+}
+
+impl Effect {
+    /// The fields of the result of [`Effect::SequenceData`].
+    pub fn sequence_fields() -> std::sync::Arc<[Field]> {
+        let fields = [("last_value", PgType::Int8), ("is_called", PgType::Bool)];
+        fields.map(|(name, ty)| Field { name: name.to_owned(), ty: ty.into() }).into()
+    }
 }
 
 /// What is done to an advisory lock.

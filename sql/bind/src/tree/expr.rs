@@ -282,7 +282,9 @@ impl Op {
             }
             Op::Arithmetic(BinaryOperator::Power) => Traits::COSTLY | Traits::UNBOUNDED,
             Op::Constrain(constraints) => constraints.traits,
-            Op::Effect(Effect::Size(_) | Effect::Statistic(_)) => Traits::VOLATILE | Traits::WAITS,
+            Op::Effect(Effect::Size(_) | Effect::Statistic(_) | Effect::SequenceData) => {
+                Traits::VOLATILE | Traits::WAITS
+            }
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
             Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue | Effect::SequenceIsCalled) => Traits::WAITS,
             Op::Effect(Effect::CurrentPolicy) => Traits::WAITS,

@@ -73,11 +73,13 @@ impl Catalog {
             })?,
             [] => None,
         };
-        found.or_else(|| built_in::by_alias(class, parts)).or_else(|| built_in::by_newer_name(class, parts)).ok_or_else(|| {
-            let encoding = if class == ObjectClass::Collation { " for encoding \"UTF8\"" } else { "" };
-            let message = format!("{} \"{}\"{encoding} does not exist", class.name(), parts.join("."));
-            SqlError::new(code::UNDEFINED_OBJECT, message)
-        })
+        found.or_else(|| built_in::by_alias(class, parts)).or_else(|| built_in::by_newer_name(class, parts)).ok_or_else(
+            || {
+                let encoding = if class == ObjectClass::Collation { " for encoding \"UTF8\"" } else { "" };
+                let message = format!("{} \"{}\"{encoding} does not exist", class.name(), parts.join("."));
+                SqlError::new(code::UNDEFINED_OBJECT, message)
+            },
+        )
     }
 
     /// Checks a new value of `default_text_search_config`.

@@ -228,6 +228,7 @@ impl<'p> Execution<'p> {
                 Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
                 Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),
+                Op::Effect(Effect::SequenceData) => Box::pin(self.sequence_data(&values[0])).await,
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
                     Box::pin(self.sequence_column(*column, &values[0])).await
                 }
@@ -368,7 +369,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::NextVal | Effect::NextIdentity => sequences.next(&running.catalog, sequence("nextval")?).await?,
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,
         Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
-        Effect::SequenceValue | Effect::SequenceIsCalled => unreachable!("the execution reads a sequence's row"),
+        Effect::SequenceValue | Effect::SequenceIsCalled | Effect::SequenceData => unreachable!("read as a row"),
         Effect::TransactionId | Effect::TransactionIdIfAssigned => unreachable!("the execution knows the result type"),
         Effect::Statistic(_) => unreachable!("the execution caches the counters"),
         Effect::SetSeed => return set_seed(running, &args[0]),

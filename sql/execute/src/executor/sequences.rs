@@ -107,6 +107,22 @@ impl<'p> Execution<'p> {
         };
         Ok(if column == Effect::SequenceValue { Datum::Int8(state.last_value) } else { Datum::Bool(state.is_called) })
     }
+
+    /// pg_dump calls this for every sequence, so it gives NULLs rather than an error for one that may not be read.
+    pub(super) async fn sequence_data(&mut self, id: &Datum) -> Result<Datum> {
+        let running = &self.running;
+        let sequence = running.catalog.sequence(id.as_i64().unwrap_or_default() as u32);
+        let roles = running.catalog.enabled_in(&running.view);
+        let is_readable =
+            sequence.is_some_and(|sequence| roles.require(sequence.securable(), Privileges::SELECT).is_ok());
+
+        let mut values = vec![Datum::Null; 2];
+        if is_readable {
+            values[0] = self.sequence_column(Effect::SequenceValue, id).await?;
+            values[1] = self.sequence_column(Effect::SequenceIsCalled, id).await?;
+        }
+        Datum::record(Effect::sequence_fields(), values)
+    }
 }
 
 /// The values that evaluating the expressions so many times draws, for each sequence that gives several.

@@ -7,7 +7,7 @@ use super::{Grammar, Result};
 use crate::statement::{Maintained, StatementKind};
 use crate::table_statement::TableStatement;
 
-const VACUUM_OPTIONS: [&str; 10] = [
+const VACUUM_OPTIONS: [&str; 14] = [
     "full",
     "freeze",
     "verbose",
@@ -18,6 +18,10 @@ const VACUUM_OPTIONS: [&str; 10] = [
     "process_toast",
     "truncate",
     "parallel",
+    "process_main",
+    "buffer_usage_limit",
+    "skip_database_stats",
+    "only_database_stats",
 ];
 
 impl Grammar<'_, '_> {
@@ -25,7 +29,7 @@ impl Grammar<'_, '_> {
         let (tag, why, objects) = match self.advance() {
             "vacuum" => return self.vacuum(),
             "analyze" | "analyse" => {
-                let options = self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?;
+                let options = self.maintenance_options("ANALYZE", &["verbose", "skip_locked", "buffer_usage_limit"])?;
                 let _ = options.is_some() || self.take("verbose");
                 let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
                 let tables = self.maintained_tables()?;
@@ -41,6 +45,10 @@ impl Grammar<'_, '_> {
     fn vacuum(&mut self) -> Result<StatementKind> {
         let options = self.maintenance_options("VACUUM", &VACUUM_OPTIONS)?;
         let skips_locked = options.iter().flatten().any(|option| option == "skip_locked");
+        if let Some(enabled) = options.as_ref().filter(|enabled| enabled.iter().any(|own| own == "only_database_stats"))
+        {
+            return self.vacuum_of_database_statistics(enabled);
+        }
         let is_analyze = match options {
             Some(enabled) => enabled.iter().any(|option| option == "analyze"),
             None => {
@@ -50,6 +58,21 @@ impl Grammar<'_, '_> {
         };
 
         Ok(StatementKind::Analyze { is_vacuum: true, is_analyze, tables: self.maintained_tables()?, skips_locked })
+    }
+
+    /// vacuumdb ends with `VACUUM (ONLY_DATABASE_STATS)`.
+    fn vacuum_of_database_statistics(&mut self, enabled: &[String]) -> Result<StatementKind> {
+        let is_work = |option: &String| matches!(&**option, "analyze" | "full" | "freeze" | "skip_database_stats");
+        let conflict = match () {
+            () if !self.at_end() => "a list of tables",
+            () if enabled.iter().any(is_work) => "other VACUUM options",
+            () => {
+                let why = "databases have no oldest transaction ID";
+                return Ok(StatementKind::Maintenance { tag: "VACUUM", why, objects: Vec::new() });
+            }
+        };
+        let message = format!("ONLY_DATABASE_STATS cannot be specified with {conflict}");
+        Err(SqlError::new(sql_error::code::FEATURE_NOT_SUPPORTED, message))
     }
 
     /// `[(option [value], …)]`. Answers those that are not switched off, if there is such a list.
