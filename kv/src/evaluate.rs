@@ -17,6 +17,7 @@
 //! released). It waits for
 //! nothing, and knows nothing of latches, leases or proposals.
 
+mod counters;
 mod declare;
 mod end_txn;
 mod locks;
@@ -46,6 +47,7 @@ use crate::concurrency::lock_table::{Holding, LockTable};
 use crate::concurrency::timestamp_cache::{ReadMark, TimestampCache};
 use crate::concurrency::wait_for_graph::WaitForGraph;
 use crate::concurrency::{LockUpdate, ServedRead};
+use crate::counters::{Counters, Reserve};
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{EngineError, Overlay, Reader};
 use crate::mutation::{self, Mutant};
@@ -65,6 +67,7 @@ pub(crate) struct Input<'a> {
     pub committed: &'a CommittedIntents,
     pub heartbeats: &'a ReceivedHeartbeats,
     pub history: &'a WriteHistory,
+    pub counters: &'a Counters,
     /// The reader sees the entries of the log up to this one, and perhaps more.
     pub applied_index: u64,
     /// For an export: if set, the reader has no intent in the range, and no version above this timestamp.
@@ -131,6 +134,8 @@ pub(crate) struct Evaluated {
     /// A key that it locks was written since its snapshot: it gets the locks, unreplicated, and `WriteTooOld` for an answer.
     pub too_old: Option<error_detail::Conflict>,
     pub lock_updates: Vec<LockUpdate>,
+    /// The new state of the counters that it has advanced or read.
+    pub reserves: Vec<(Bytes, Reserve)>,
     /// What is left to do of a batch that was cut into pieces: evaluated once this piece applied.
     pub rest: Option<Box<BatchRequest>>,
     /// The newest timestamp at which anything was read or written: the lease must cover it.

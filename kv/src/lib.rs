@@ -46,6 +46,7 @@ mod clock_error;
 pub mod command;
 mod concurrency;
 pub mod consistency;
+mod counters;
 pub mod directory;
 pub mod engine;
 mod evaluate;

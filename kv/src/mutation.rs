@@ -156,6 +156,8 @@ clock::mutants! {
     GlobalHibernates = "global-hibernates",
     /// A summary of heartbeats does not name the nodes that are silent, so they count among those that live.
     SummaryOmitsSilent = "summary-omits-silent",
+    /// A replica goes on counting in memory although another version has replaced its bound.
+    CounterIgnoresVersion = "counter-ignores-version",
     /// A prepared transaction is aborted like any other whose coordinator is silent.
     PreparedNeedsHeartbeats = "prepared-needs-heartbeats",
     /// A reader moves a prepared transaction without checking that its reads still hold.

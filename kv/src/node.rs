@@ -457,6 +457,9 @@ impl Node {
     pub async fn shutdown(&self) -> Result<(), NodeError> {
         let shared = &self.shared;
         self.drain().await;
+        for (_, held) in shared.store.all() {
+            held.replica.return_reserves().await;
+        }
         shared.store.shutdown().await;
         let marked = store_check::finish(shared).await;
         let synced = marked.and(shared.store.sync_engine().await);

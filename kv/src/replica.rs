@@ -28,6 +28,7 @@ mod audit;
 mod check;
 mod clear;
 mod closed_timestamp;
+mod counters;
 mod events;
 mod follower_read;
 mod freed;
@@ -78,6 +79,7 @@ use crate::api::{BatchRequest, KvError, Sender};
 use crate::clock_error::clock_error;
 use crate::concurrency::ConcurrencyManager;
 use crate::consistency::CheckLimits;
+use crate::counters::Counters;
 use crate::descriptor::RangeDescriptor;
 use crate::engine::{Engine, EngineError, EngineWriter, Reader};
 use crate::mutation::{self, Mutant};
@@ -183,6 +185,7 @@ pub struct Replica {
     swept: sweep::SweptKeys,
     touched: touched::Touched,
     history: WriteHistory,
+    counters: Counters,
     load: load::LoadMeter,
     split_finder: load_split::SplitFinder,
     split_ahead: runs::SplitAhead,
@@ -259,6 +262,7 @@ impl Replica {
             swept: sweep::SweptKeys::default(),
             touched: touched::Touched::default(),
             history,
+            counters: Counters::default(),
             load: load::LoadMeter::default(),
             split_finder: load_split::SplitFinder::default(),
             split_ahead: runs::SplitAhead::default(),

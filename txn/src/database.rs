@@ -9,6 +9,7 @@ use kv_types::api::{
     BatchHeader, BatchResponse, ClearSpan, Export, Exported, Increment, KvError, Request, RequestKind, ResponseKind,
     Sampled, Sampling, Scan, Sender, Span, TxnId, TxnMeta,
 };
+use kv_types::version::Feature;
 use shortcuts::Shortcut;
 
 use crate::gateway::Gateway;
@@ -17,6 +18,9 @@ use crate::{Error, LeafInput, Settings, SharedCounts, Transaction, TxnOptions, a
 
 /// How long a closed timestamp may take to get to a follower: two intervals of its asking, a write under way, and the way there.
 const CLOSED_TIMESTAMP_TRAVEL: Duration = Duration::from_millis(800);
+
+/// Older nodes would write on each request, which may be repeated.
+const COUNTER_RESERVES: Feature = Feature::v6("counting in a leaseholder's memory");
 
 /// What begins transactions on one gateway. Cheap to clone.
 #[derive(Clone)]
@@ -129,7 +133,26 @@ impl Database {
     /// # Errors
     /// Those of the range; [`Error::Ambiguous`] when the addition may or may not have happened.
     pub async fn increment(&self, key: Bytes, by: i64) -> Result<i64, Error> {
-        let response = self.send_alone(RequestKind::Increment(Increment { key, by }).into()).await?;
+        self.send_increment(Increment { key, by, reserve_max: 0 }).await
+    }
+
+    /// The same in real-time order, but usually without a consensus round: the leaseholder stores a bound up to
+    /// `reserve_max` ahead, and counts in memory. A failure may skip that much. Only this call and a locking read return
+    /// the exact value, and with `by` 0 it just reads.
+    ///
+    /// # Errors
+    /// As [`Database::increment`].
+    pub async fn draw(&self, key: Bytes, by: i64, reserve_max: u32) -> Result<i64, Error> {
+        let reserve_max = match self.gateway.sender.supports(COUNTER_RESERVES) {
+            true if Shortcut::CounterReserves.is_taken_if(reserve_max > 1) => reserve_max.max(1),
+            true => 1,
+            false => 0,
+        };
+        self.send_increment(Increment { key, by, reserve_max }).await
+    }
+
+    async fn send_increment(&self, increment: Increment) -> Result<i64, Error> {
+        let response = self.send_alone(RequestKind::Increment(increment).into()).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {
             Some(ResponseKind::Counter(counter)) => Ok(counter.value),
             other => Err(Error::Internal(format!("an increment was answered by {other:?}"))),

@@ -9,6 +9,8 @@ clock::mutants! {
     CommitNotFenced = "commit-not-fenced",
     /// A commit whose answer was lost is reported as failed.
     LostAnswerIsFailure = "lost-answer-is-failure",
+    /// A transaction commits although its outcome key says that it was abandoned.
+    OutcomeOverwritten = "outcome-overwritten",
     /// A snapshot moves forward without its reads being verified.
     RefreshSkipped = "refresh-skipped",
     /// A transaction commits by tables as it knew them, though its node's lease on the catalog has run out.

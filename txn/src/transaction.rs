@@ -42,6 +42,7 @@ mod local;
 mod lock;
 mod multi_scan;
 mod nested;
+mod outcome;
 mod read;
 mod refresh;
 mod rivals;
@@ -70,6 +71,7 @@ pub use leaf::{LeafInput, LeafOutput};
 pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
 pub use nested::{NestedStatement, ReadOn, StatementView};
+pub use outcome::Outcome;
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{LockMark, Savepoint, StillHeld};
 
@@ -140,6 +142,9 @@ struct State {
     failure: Option<Error>,
     /// Why nothing but a rewind is left.
     must_rewind: Option<Box<Conflict>>,
+    /// See [`Transaction::initial_snapshot`].
+    initial_snapshot: Timestamp,
+    outcome: Option<Box<outcome::OutcomeKey>>,
     /// How often the snapshot has moved.
     moves: u64,
     buffer: WriteBuffer,
@@ -242,66 +247,12 @@ pub struct StatementMark {
 impl Transaction {
     pub(crate) fn begin(gateway: Arc<Gateway>, meta: TxnMeta, options: TxnOptions) -> Arc<Self> {
         let historical = options.as_of.is_some();
-        let state = State {
-            meta,
-            lock_timeout: options.lock_timeout,
-            min_timestamp: options.min_timestamp,
-            non_blocking: false,
-            is_leaf: false,
-            phase: Phase::Active,
-            failure: None,
-            must_rewind: None,
-            moves: 0,
-            buffer: WriteBuffer::default(),
-            loans: Vec::new(),
-            assumptions: Assumptions::default(),
-            cache: ReadCache::default(),
-            spilled_through: 0,
-            spills: 0,
-            reads: SpanSet::default(),
-            statement_reads: SpanSet::default(),
-            checks: Checks::default(),
-            recheck: None,
-            recheck_reader: Weak::new(),
-            row_keys: None,
-            companion: None,
-            fence: None,
-            heard: Timestamp::MIN,
-            leased: None,
-            reading_on: 0,
-            is_exported: false,
-            shares_reads: false,
-            statement: 0,
-            statement_sequence: 0,
-            enclosing: Vec::new(),
-            nested_count: 0,
-            frozen_writes: None,
-            has_suspended: false,
-            forks: 0,
-            statement_spilled: false,
-            statement_loaded: false,
-            locks: LockSpans::default(),
-            replicated_locks: LockSpans::default(),
-            granted: GrantedLocks::default(),
-            vacant_locks: BTreeSet::new(),
-            lock_ranges: Vec::new(),
-            lock_requests_open: 0,
-            intents: LockSpans::default(),
-            all_written: true,
-            has_record: false,
-            release: None,
-            loaded: false,
-            observed: Timestamp::MIN,
-            observed_strict: Timestamp::MIN,
-            visible_at: None,
-            ranges: Vec::new(),
-        };
         Arc::new_cyclic(|this| Transaction {
             gateway,
             this: this.clone(),
             root: OnceLock::new(),
             historical,
-            state: Mutex::new(state),
+            state: Mutex::new(State::new(meta, options)),
             moving: tokio::sync::Mutex::default(),
             stopped_waiting: tokio::sync::Notify::new(),
             bulk: Bulk::default(),
@@ -483,6 +434,65 @@ impl Transaction {
 }
 
 impl State {
+    fn new(meta: TxnMeta, options: TxnOptions) -> Self {
+        State {
+            initial_snapshot: meta.read_timestamp,
+            outcome: None,
+            meta,
+            lock_timeout: options.lock_timeout,
+            min_timestamp: options.min_timestamp,
+            non_blocking: false,
+            is_leaf: false,
+            phase: Phase::Active,
+            failure: None,
+            must_rewind: None,
+            moves: 0,
+            buffer: WriteBuffer::default(),
+            loans: Vec::new(),
+            assumptions: Assumptions::default(),
+            cache: ReadCache::default(),
+            spilled_through: 0,
+            spills: 0,
+            reads: SpanSet::default(),
+            statement_reads: SpanSet::default(),
+            checks: Checks::default(),
+            recheck: None,
+            recheck_reader: Weak::new(),
+            row_keys: None,
+            companion: None,
+            fence: None,
+            heard: Timestamp::MIN,
+            leased: None,
+            reading_on: 0,
+            is_exported: false,
+            shares_reads: false,
+            statement: 0,
+            statement_sequence: 0,
+            enclosing: Vec::new(),
+            nested_count: 0,
+            frozen_writes: None,
+            has_suspended: false,
+            forks: 0,
+            statement_spilled: false,
+            statement_loaded: false,
+            locks: LockSpans::default(),
+            replicated_locks: LockSpans::default(),
+            granted: GrantedLocks::default(),
+            vacant_locks: BTreeSet::new(),
+            lock_ranges: Vec::new(),
+            lock_requests_open: 0,
+            intents: LockSpans::default(),
+            all_written: true,
+            has_record: false,
+            release: None,
+            loaded: false,
+            observed: Timestamp::MIN,
+            observed_strict: Timestamp::MIN,
+            visible_at: None,
+            ranges: Vec::new(),
+        }
+    }
+
     /// # Errors
     /// When nothing but a rewind or a rollback is left, or not even that.
     fn check_active(&self) -> Result<(), Error> {

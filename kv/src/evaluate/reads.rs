@@ -57,7 +57,11 @@ impl Evaluation<'_> {
             return Err(Refusal::Error(KvError::too_large(self.bytes as usize, ANSWER_BYTES as usize)));
         }
         self.served(get.key.clone(), None);
-        Ok(ResponseKind::Value(Value { value: found.value }))
+        let value = match get.lock() {
+            LockStrength::None => found.value,
+            _ => self.locked_value(&get.key, found.observed, found.value),
+        };
+        Ok(ResponseKind::Value(Value { value }))
     }
 
     pub(super) fn scan(&mut self, scan: &Scan) -> Result<ResponseKind, Refusal> {

@@ -1,4 +1,4 @@
-//! Put, Delete, Ingest, Increment and EnterRange.
+//! Put, Delete, Ingest and EnterRange.
 
 use bytes::Bytes;
 use clock::Timestamp;
@@ -84,7 +84,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<Option<Timestamp>, Refusal> {
+    pub(super) fn write_direct(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<Option<Timestamp>, Refusal> {
         if !self.are_writes_placed {
             self.check_writable(key)?;
         }
@@ -206,22 +206,6 @@ impl Evaluation<'_> {
         }
     }
 
-    pub(super) fn increment(&mut self, increment: &Increment) -> Result<ResponseKind, Refusal> {
-        let before = match self.current(&increment.key)?.as_deref() {
-            None => 0,
-            Some(bytes) => i64::from_be_bytes(
-                bytes
-                    .try_into()
-                    .map_err(|_| Refusal::Error(KvError::invalid("the key holds something other than a counter")))?,
-            ),
-        };
-        let value = before
-            .checked_add(increment.by)
-            .ok_or_else(|| Refusal::Error(KvError::invalid("the counter would overflow")))?;
-        self.write_direct(&increment.key, Some(Bytes::copy_from_slice(&value.to_be_bytes())))?;
-        Ok(ResponseKind::Counter(Counter { value }))
-    }
-
     /// An entry of the directory only ever rises: whoever was held up with an older descriptor changes nothing any more.
     pub(super) fn enter_range(&mut self, EnterRange { span, descriptor }: &EnterRange) -> Result<(), Refusal> {
         let is_by_key = span.start < keys::meta_end();
@@ -248,19 +232,6 @@ impl Evaluation<'_> {
             self.write_direct(&own, Some(descriptor.encode_to_vec().into()))?;
         }
         Ok(())
-    }
-
-    /// The value that a write outside any transaction goes by.
-    fn current(&mut self, key: &Bytes) -> Result<Option<Bytes>, Refusal> {
-        let found = mvcc::get(&self.overlay, key, &self.read_at())?;
-        if let Some(intent) = found.blocked {
-            return Err(Refusal::Intents(vec![intent]));
-        }
-        if let Some(at) = found.uncertain {
-            return Err(Refusal::Later { key: key.clone(), at, cause: LaterCause::Uncertain });
-        }
-        self.observe(found.observed, found.is_relaxed);
-        Ok(found.value)
     }
 
     fn stale_epoch(&self) -> Refusal {

@@ -188,7 +188,7 @@ impl Shared {
 
     /// Adds to a counter, and answers what it comes to.
     pub(super) async fn count(&self, counter: &str, by: i64) -> Result<u64, KvError> {
-        let increment = Increment { key: keys::counter(counter), by };
+        let increment = Increment { key: keys::counter(counter), by, reserve_max: 0 };
         let requests = vec![RequestKind::Increment(increment).into()];
         let response = self.router.send(BatchRequest { header: BatchHeader::default(), requests }).await?;
         match response.responses.into_iter().next().and_then(|response| response.kind) {

@@ -197,7 +197,7 @@ impl Replica {
     }
 
     async fn allocate_range_id(&self) -> Result<u64, KvError> {
-        let increment = Increment { key: keys::counter(RANGE_ID_COUNTER), by: 1 };
+        let increment = Increment { key: keys::counter(RANGE_ID_COUNTER), by: 1, reserve_max: 0 };
         let batch =
             BatchRequest { requests: vec![RequestKind::Increment(increment).into()], ..BatchRequest::default() };
         let response = self.sender.send(batch).await?;

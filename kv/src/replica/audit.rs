@@ -60,7 +60,9 @@ impl Replica {
             let seen =
                 mvcc::scan(&*self.engine.snapshot(), &read.start, &end, false, &as_anybody, ScanLimits::default());
             let (Ok(seen), Some((rows, checksum))) = (seen, rows_of(answer)) else { continue };
-            if !seen.blocked.is_empty() || self.has_own_intent(batch, &read.start, &end) {
+            // A locking read of a counter returns its position, which is not stored.
+            let is_counter = self.counters.contains(&read.start);
+            if is_counter || !seen.blocked.is_empty() || self.has_own_intent(batch, &read.start, &end) {
                 continue;
             }
             tracing::trace!(

@@ -511,6 +511,7 @@ impl Replica {
     /// Gives the lease to another replica, and leadership with it.
     pub(super) async fn transfer_lease(&self, target_node: u64) -> Result<(), KvError> {
         self.lease_for(self.clock_now()?).await?;
+        self.return_reserves().await;
         // A task of its own: given up half-way, it would leave the lease with nobody, or with one that does not lead.
         let replica = self.handle();
         let transfer = self.tasks.spawn("lease transfer", async move { replica.hand_lease_to(target_node).await });

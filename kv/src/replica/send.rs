@@ -415,6 +415,7 @@ impl Replica {
             committed: self.concurrency.committed_intents(),
             heartbeats: self.concurrency.heartbeats(),
             history: &self.history,
+            counters: &self.counters,
             applied_index,
             unchanged_since: self.unchanged_since(batch, &*reader)?,
             range_bytes,
@@ -453,7 +454,8 @@ impl Replica {
         if let (Some(txn), false) = (&batch.header.txn, evaluated.locks.is_empty()) {
             self.concurrency.acquire_locks(&evaluated.locks, txn, self.clock_now()?);
         }
-        let Evaluated { mut response, command, mut lock_updates, rest, too_old, .. } = evaluated;
+        let Evaluated { mut response, command, mut lock_updates, rest, too_old, reserves, .. } = evaluated;
+        reserves.into_iter().for_each(|(key, reserve)| self.counters.update(key, reserve));
         self.note_promises(batch, &mut response);
         if let Some(conflict) = too_old {
             return Err(KvError::WriteTooOld(conflict));

@@ -114,7 +114,7 @@ pub(super) fn is_write(request: &Request) -> bool {
 /// sequence numbers, and its end leaves an outcome record; the rest say what should be, not what should change.
 pub(super) fn may_repeat(header: &BatchHeader, request: &Request) -> bool {
     match request.kind.as_ref() {
-        Some(RequestKind::Increment(_)) => false,
+        Some(RequestKind::Increment(increment)) => increment.reserve_max > 0,
         Some(RequestKind::Put(_) | RequestKind::Delete(_) | RequestKind::Ingest(_)) => header.txn.is_some(),
         _ => true,
     }

@@ -81,7 +81,7 @@ fn range_requests(golden: &mut Golden) {
             newest_write: Some(NewestWrite::default()),
         }
         TransferLease { key: blob(), target_node: U64 }
-        Increment { key: blob(), by: I64 }
+        Increment { key: blob(), by: I64, reserve_max: U32 }
         EnterRange {
             span: Span { start: blob(), ..Default::default() },
             descriptor: RangeDescriptor { range_id: U64, ..Default::default() },

@@ -288,6 +288,10 @@ shortcuts! {
     SequenceBatches = "sequence-batches",
     /// A node reserves a block of a sequence's values.
     SequenceBlocks = "sequence-blocks",
+    /// A leaseholder advances an ordered counter in memory, below a replicated bound.
+    CounterReserves = "counter-reserves",
+    /// A snapshot of transaction IDs starts from the node's last one instead of the stored checkpoint.
+    RecentSnapshots = "recent-snapshots",
     /// Rows of a table that nobody else can see go straight to its ranges.
     BulkLoad = "bulk-load",
     /// A large COPY into an empty table fills new indexes.

@@ -145,7 +145,7 @@ impl Transaction {
 
     /// Ends the transaction after a failed commit, and returns the error for its client.
     async fn abandon_commit(&self, error: Error) -> Error {
-        let error = match error {
+        let error = match self.explain_outcome(error) {
             Error::StatementRetry(conflict) => Error::Retry(conflict),
             other => other,
         };
@@ -163,11 +163,16 @@ impl Transaction {
         self.finish_bulk().await?;
         self.seal_local().await?;
 
-        let mut state = self.state.lock();
-        state.check_active()?;
-        state.enter_commit();
-        let spilled = !state.intents.is_empty();
-        Ok((spilled || !state.buffer.is_empty(), spilled))
+        let (wrote, spilled) = {
+            let state = self.state.lock();
+            state.check_active()?;
+            let spilled = !state.intents.is_empty();
+            (spilled || !state.buffer.is_empty(), spilled)
+        };
+        if wrote {
+            self.buffer_outcome()?;
+        }
+        Ok((wrote, spilled))
     }
 
     async fn try_commit(&self) -> Result<CommitOutcome, Error> {
@@ -175,9 +180,11 @@ impl Transaction {
             self.verify_assumptions().await?;
         }
         let (wrote, spilled) = self.begin_commit().await?;
+        self.state.lock().enter_commit();
         if !wrote {
             self.deadline().await?;
             self.confirm_locks().await?;
+            self.write_outcome_apart().await?;
             return Ok(self.commit_reads());
         }
         Box::pin(self.commit_writes(spilled)).await
@@ -428,6 +435,9 @@ impl Transaction {
 
     /// Ends the transaction at the gateway, and starts cleaning up behind it.
     pub(super) fn end(&self, phase: Phase, ending: Ending) {
+        if phase == Phase::RolledBack {
+            self.start_aborting();
+        }
         let mut leftovers = {
             let mut state = self.state.lock();
             state.phase = phase;
@@ -461,6 +471,7 @@ impl Transaction {
         if let Some(release) = release {
             Box::pin(release.wait()).await;
         }
+        self.wait_for_aborting().await;
     }
 
     fn audit_acknowledgement(&self) {

@@ -58,6 +58,12 @@ impl Transaction {
         is_unused && !state.shares_snapshot() && self.renew_snapshot(&mut state)
     }
 
+    /// The current snapshot as it was taken, before any refresh. At READ COMMITTED that is the statement's.
+    pub fn initial_snapshot(&self) -> Timestamp {
+        let state = self.state.lock();
+        state.initial_snapshot.min(state.meta.read_timestamp)
+    }
+
     /// Its snapshot, once every node may be asked to read there. Above READ COMMITTED, the transaction then fails rather
     /// than move that snapshot past a changed row.
     ///
@@ -90,6 +96,7 @@ impl Transaction {
                 let is_due = self.gateway.hlc.time_until(meta.write_timestamp).is_ok_and(|left| left.is_zero());
                 meta.read_timestamp = if is_due { meta.write_timestamp } else { meta.read_timestamp.max(now) };
                 meta.uncertainty_limit = self.gateway.hlc.uncertainty_limit().max(meta.read_timestamp);
+                state.initial_snapshot = meta.read_timestamp;
                 state.moves += 1;
                 state.forget_reads();
             }

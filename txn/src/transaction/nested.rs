@@ -67,6 +67,7 @@ pub struct StatementView {
 /// A READ COMMITTED snapshot, with the spans that were read at it.
 #[derive(Debug)]
 struct Snapshot {
+    initial: Timestamp,
     read_timestamp: Timestamp,
     uncertainty_limit: Timestamp,
     reads: SpanSet,
@@ -139,6 +140,7 @@ impl Transaction {
     /// Takes the current statement's snapshot and read spans, if each statement has its own.
     fn save_snapshot(&self, state: &mut State) -> Option<Snapshot> {
         (!self.historical && state.has_statement_snapshots()).then(|| Snapshot {
+            initial: state.initial_snapshot,
             read_timestamp: state.meta.read_timestamp,
             uncertainty_limit: state.meta.uncertainty_limit,
             reads: std::mem::take(&mut state.statement_reads),
@@ -236,6 +238,7 @@ impl State {
         self.statement_sequence = view.sequence;
         self.frozen_writes = view.frozen_writes;
         let Some(snapshot) = view.snapshot else { return };
+        self.initial_snapshot = snapshot.initial;
 
         if self.has_statement_snapshots() {
             self.meta.read_timestamp = snapshot.read_timestamp;

@@ -92,7 +92,7 @@ fn requests(random: &Random, key: &Bytes, txn: &TxnMeta, other: &TxnMeta) -> Vec
         false RecoverTxn(Box::new(RecoverTxn { txn: other.clone(), committed: false })),
         false UpdatePrepared(Box::new(UpdatePrepared { txn: other.clone(), ..Default::default() })),
         false Delete(Delete { key: key(), ..Default::default() }),
-        false Increment(Increment { key: key(), by: 1 }),
+        false Increment(Increment { key: key(), by: 1, reserve_max: 0 }),
         false Ingest(run(b'b')),
         false CollectGarbage(CollectGarbage { key: key(), threshold: at }),
         false ClearSpan(ClearSpan { span: Span { start: beside(b'b'), end: beside(b'z') }, unused_since: at }),

@@ -85,7 +85,14 @@ impl Runner {
             "del" => kinds.extend(
                 words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence, ..Delete::default() })),
             ),
-            "add" => kinds.push(RequestKind::Increment(Increment { key: key(&words[0]), by: words[1].parse()? })),
+            "add" => {
+                let reserve_max = words.get(2).map_or(Ok(0), |word| word.parse())?;
+                kinds.push(RequestKind::Increment(Increment {
+                    key: key(&words[0]),
+                    by: words[1].parse()?,
+                    reserve_max,
+                }));
+            }
             "refresh" => {
                 let from = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?.begin_timestamp;
                 let span = Span { start: key(&words[0]), end: key(&words[1]) };

@@ -581,6 +581,10 @@ pub struct Increment {
     /// What to add.
     #[prost(sint64, tag = "2")]
     pub by: i64,
+    /// Unless 0, the leaseholder may store a bound that covers so many positions, and count below it in memory.
+    /// The request may then be repeated, and only reads if `by` is 0. Requires cluster version 6.
+    #[prost(uint32, tag = "3")]
+    pub reserve_max: u32,
 }
 
 /// See [`RequestKind::EnterRange`].

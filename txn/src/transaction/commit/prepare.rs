@@ -64,13 +64,16 @@ impl Transaction {
     async fn try_prepare(&self) -> Result<(), Error> {
         self.verify_assumptions().await?;
         let (wrote, _) = self.begin_commit().await?;
-        if wrote {
+        let writes = wrote || self.buffer_outcome()?;
+        self.state.lock().enter_commit();
+        if !wrote {
+            // Without writes it is serialized at its snapshot, whatever the record's timestamp.
+            self.state.lock().forget_reads();
+        }
+        if writes {
             self.aim_ahead(Duration::ZERO)?;
             self.catch_up().await?;
             self.write_intents(false).await?;
-        } else {
-            // Without writes it is serialized at its snapshot, whatever the record's timestamp.
-            self.state.lock().forget_reads();
         }
 
         let prepared = {
