@@ -34,11 +34,11 @@ pub use sql_context::{cpu, settings, share};
 pub use sql_destination as destination;
 pub use sql_error::{SqlError, code};
 pub use sql_execute::copy::{CopyChunk, CopyFormat, CopyIn, CopyStream};
-pub use sql_execute::peers::{HotKeyReport, Peer, PeerHandler, PeerNetwork, Service};
 pub use sql_execute::{Cell, ColumnCacheSize, ColumnFileRoom, RowStream, Rows};
 pub use sql_functions::{aggregate_names, signatures};
 pub use sql_jobs as jobs;
 pub use sql_parser::{Statement, parse};
+pub use sql_peers::{HotKeyReport, Peer, PeerHandler, PeerNetwork, Service};
 pub use sql_schedule::BackupHealth;
 pub use sql_schema::cluster::{
     CheckView, ClockView, ClusterView, ConformanceView, DecisionView, NodeView, RangeView, SettingView, UnavailableView,

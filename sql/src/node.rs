@@ -51,7 +51,7 @@ impl SqlNode {
     }
 
     /// The way to the services of other nodes.
-    pub fn peers(&self) -> &sql_execute::peers::Peers {
+    pub fn peers(&self) -> &sql_peers::Peers {
         &self.shared.resources.peers
     }
 
@@ -61,8 +61,8 @@ impl SqlNode {
     }
 
     /// Sets who provides this node's files for `SHOW DIAGNOSTICS`.
-    pub fn serve_diagnostics(&self, handler: sql_execute::peers::PeerHandler) {
-        self.shared.resources.peers.serve(sql_execute::peers::Service::Diagnostics, handler);
+    pub fn serve_diagnostics(&self, handler: sql_peers::PeerHandler) {
+        self.shared.resources.peers.serve(sql_peers::Service::Diagnostics, handler);
     }
 
     /// The memory that statements and sessions have reserved.

@@ -53,9 +53,13 @@ const EDGES: &[(&str, &[&str])] = &[
         &["sql-stats", "sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"],
     ),
     ("sql-plan", &["sql-storage", "sql-catalog", "sql-functions", "sql-bind"]),
+    ("sql-peers", &["kv-types", "txn", "sql-stats", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions"]),
+    ("sql-coordination", &["kv-types", "txn", "sql-catalog", "sql-bind", "sql-peers"]),
     (
         "sql-execute",
         &[
+            "sql-peers",
+            "sql-coordination",
             "sql-stats",
             "sql-jobs",
             "kv-types",
@@ -73,6 +77,8 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-schema",
         &[
+            "sql-peers",
+            "sql-coordination",
             "sql-storage",
             "sql-jobs",
             "kv-types",
@@ -89,6 +95,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-backup",
         &[
+            "sql-peers",
             "kv-types",
             "txn",
             "sql-parser",
@@ -103,6 +110,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-restore",
         &[
+            "sql-peers",
             "kv-types",
             "txn",
             "sql-parser",
@@ -121,6 +129,8 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-peers",
+            "sql-coordination",
             "sql-storage",
             "sql-schedule",
             "sql-destination",
@@ -144,6 +154,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql",
         &[
+            "sql-peers",
             "sql-schedule",
             "sql-destination",
             "sql-schema",

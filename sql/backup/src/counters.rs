@@ -35,6 +35,8 @@ struct Counter<'a> {
     /// The newest definition that uses it.
     sequence: &'a SequenceDescriptor,
     history: History,
+    /// Its state after the rows were read; `None` if it is retired.
+    current: Option<CounterRecord>,
 }
 
 /// Adds the counters to a manifest whose rows have been exported.
@@ -45,8 +47,18 @@ pub(crate) async fn read(node: &Node, selection: &Selection, manifest: &mut Mani
     for descriptor in selection.descriptors() {
         if let Descriptor::Sequence(sequence) = descriptor {
             let id = sequence.counter().id;
-            counters.entry(sequence_key(id)).or_insert_with(|| Counter { sequence, history: History::new(id) });
+            counters.entry(sequence_key(id)).or_insert_with(|| Counter {
+                sequence,
+                history: History::new(id),
+                current: None,
+            });
         }
+    }
+
+    // Before the history, which then shows whether a counter was set since.
+    let read_at = node.database.now()?;
+    for some in Vec::from_iter(counters.values_mut()).chunks_mut(CONCURRENT_READS) {
+        try_join_all(Vec::from_iter(some.iter_mut().map(|counter| counter.read_current(node)))).await?;
     }
     let Some((first, last)) = counters.keys().next().zip(counters.keys().next_back()) else { return Ok(()) };
 
@@ -65,20 +77,45 @@ pub(crate) async fn read(node: &Node, selection: &Selection, manifest: &mut Mani
 
     let (start, end) = (manifest.covered_since(), manifest.end);
     for some in Vec::from_iter(counters.into_values()).chunks(CONCURRENT_READS) {
-        let reads = Vec::from_iter(some.iter().map(|counter| counter.values(node, start, end)));
+        let reads = Vec::from_iter(some.iter().map(|counter| counter.values(node, start, end, read_at)));
         let values = try_join_all(reads).await?;
         manifest.counters.extend(values.into_iter().flatten());
     }
     Ok(())
 }
 
+/// The versions of an ordered counter are bounds ahead of its position. Lowers those since the last `setval` to the
+/// position that was read after `read_at`, unless that `setval` may have come later.
+fn lower_bounds(steps: &mut [Step], current: CounterRecord, read_at: Timestamp) {
+    let Some(set_at) = steps.last().map(|last| last.set_at).filter(|set_at| *set_at < Some(read_at)) else { return };
+    for step in steps.iter_mut().rev().take_while(|step| step.set_at == set_at) {
+        step.record.end = step.record.end.min(current.end);
+    }
+}
+
 impl Counter<'_> {
-    /// Its values for the times in `[start, end]`, newest first.
-    async fn values(&self, node: &Node, start: Timestamp, end: Timestamp) -> Result<Vec<CounterValue>, SqlError> {
+    async fn read_current(&mut self, node: &Node) -> Result<(), SqlError> {
+        self.current = CounterRecord::read(&node.database, self.sequence.counter().id).await?;
+        Ok(())
+    }
+
+    /// Its values for the times in `[start, end]`, newest first. `current` was read after `read_at`.
+    async fn values(
+        &self,
+        node: &Node,
+        start: Timestamp,
+        end: Timestamp,
+        read_at: Timestamp,
+    ) -> Result<Vec<CounterValue>, SqlError> {
         let mut steps = self.history.steps(self.sequence, start)?;
         let mut successor = None;
-        match CounterRecord::read(&node.database, self.sequence.counter().id).await? {
-            Some(current) => self.add_current(node, &mut steps, current).await,
+        match self.current {
+            Some(current) => {
+                if self.sequence.cache == 1 {
+                    lower_bounds(&mut steps, current, read_at);
+                }
+                self.add_current(node, &mut steps, current).await;
+            }
             None => successor = self.successor_value(node).await?,
         }
 

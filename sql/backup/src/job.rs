@@ -18,8 +18,8 @@ use async_methods::async_methods;
 use futures::future::BoxFuture;
 use sql_destination::Patience;
 use sql_error::SqlError;
-use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobKind};
+use sql_peers::{Service, serve_tasks};
 
 pub use self::proof::TrialPlanner;
 use self::state::{BackupPayload, BackupState};

@@ -25,7 +25,7 @@ mod rel;
 mod subplans;
 
 pub use constraints::{Constraints, DomainCheck};
-pub use effect::{Advisory, AdvisoryScope, Effect};
+pub use effect::{Advisory, AdvisoryScope, Effect, TransactionFunction};
 pub use eval::{EvalContext, Step};
 pub use expr::{Comparison, Expr, Op, RoutineCall, Subquery, SubqueryKind, Tag, Traits};
 pub use lookahead::Lookahead;

@@ -107,6 +107,16 @@ pub fn transaction_number_key() -> Bytes {
     key(b'i', &[])
 }
 
+/// The checkpoint from which snapshots of transaction IDs are computed, in JSON.
+pub fn transaction_checkpoint_key() -> Bytes {
+    key(b'i', b"c")
+}
+
+/// The outcome of the transaction that drew a position of that counter.
+pub fn transaction_outcome_key(number: u64) -> Bytes {
+    key(b'i', &[&b"o"[..], &number.to_be_bytes()].concat())
+}
+
 /// The entry of a prepared transaction, in JSON.
 pub fn prepared_key(gid: &str) -> Bytes {
     key(b'p', gid.as_bytes())

@@ -4,6 +4,8 @@
 //!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
 //!          g <id>              before cluster version 5, serializes the DDL of a database; 0: of databases and roles
 //!          i                   the counter of pg_current_xact_id()
+//!          i c                 the checkpoint of pg_current_snapshot()
+//!          i o <number>        how the transaction with that ID has ended
 //!          n <scope> <name>    the lock on a name
 //!          o <id>              the lock on an object
 //!          p <name>            a prepared transaction
@@ -139,7 +141,8 @@ pub use deadlock::describe_transaction;
 pub use descriptor::FIRST_INDEX_ID;
 pub use descriptor::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use job_locks::{JobLocks, JobStep, job_lock_id};
-pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key, transaction_number_key};
+pub use keys::{descriptor_span, locked_object, sequence_key, sequence_offset_key};
+pub use keys::{transaction_checkpoint_key, transaction_number_key, transaction_outcome_key};
 pub use locker::Locker;
 pub use manager::{AnalysisTurn, CatalogManager, CatalogPeers, CatalogSettings, CutOff, PinId, SnapshotReader};
 pub use pin::{FrozenCatalog, Pin, table_changed};

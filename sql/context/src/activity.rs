@@ -75,6 +75,10 @@ pub struct State {
     pub transaction: Option<TxnId>,
     /// The last transaction that was assigned a number by `pg_current_xact_id()`, and that number.
     pub transaction_number: Option<(TxnId, u64)>,
+    /// The last result of `pg_current_snapshot()`, with its transaction and, at READ COMMITTED, its statement's timestamp.
+    pub transaction_snapshot: Option<(TxnId, Option<txn::Timestamp>, sql_types::special::snapshot::Snapshot)>,
+    /// The last transaction that called `age(xid)`, and the ID from which it counts.
+    pub age_reference: Option<(TxnId, u64)>,
     /// The last transaction that has held its advisory locks.
     pub advisory_holder: Option<TxnId>,
     /// When the open transaction began, in microseconds since the Unix epoch.

@@ -8,7 +8,6 @@
 //! Knows nothing of sessions, and of how statements are retried.
 
 mod actor;
-mod advisory;
 mod changed_rows;
 pub mod check_table;
 pub mod codec;
@@ -30,7 +29,6 @@ mod kept_rows;
 pub mod large_values;
 pub mod mutation;
 pub mod outbox;
-pub mod peers;
 pub mod postponed;
 pub mod profile;
 mod referrers;
@@ -40,7 +38,6 @@ pub mod routines;
 mod row_lock;
 mod rows;
 mod running;
-mod sequences;
 mod size;
 mod spill;
 mod step_rows;
@@ -49,7 +46,6 @@ mod transaction_id;
 mod vanished;
 
 pub use actor::Actor;
-pub use advisory::{AdvisoryLocks, AdvisoryMark};
 pub use changed_rows::{ChangedRows, RowWatches};
 pub use column_cache::{ColumnCacheSize, ColumnFileRoom};
 pub use columns::ColumnRows;
@@ -59,7 +55,6 @@ pub use index_load::{Duplicate, IndexLoad};
 pub use kept_rows::KeptRows;
 pub use rows::{Batch, Cell, RowStream, Rows, SuspendedQuery};
 pub use running::{Resources, Running};
-pub use sequences::{CounterHandover, LastValues, NodeSequences, SessionSequences};
 pub use spill::TempFileOptions;
 pub use step_rows::{StepRows, TransitionRows};
 pub use transaction_id::assign_transaction_id;

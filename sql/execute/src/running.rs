@@ -10,25 +10,26 @@ use sql_context::SessionView;
 use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Pool};
 use sql_context::share::Shares;
+use sql_coordination::{AdvisoryLocks, SessionSequences, TransactionIds};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
+use sql_peers::Peers;
 use sql_stats::NodeStats;
 use sql_types::{Datum, JsonbForm, PgType};
 use tokio::sync::{Notify, Semaphore};
 use txn::Transaction;
 
+use crate::KeptRows;
 use crate::column_cache::{ColumnCache, ColumnCacheSize};
 use crate::cursor_position::CursorPosition;
 use crate::deferred::{Check, DeferredChecks, Subject};
 use crate::engine::Engine;
 use crate::external_sort::ExternalSort;
 use crate::outbox::{Message, Outbox, Request};
-use crate::peers::Peers;
 use crate::profile::Profile;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::{SpillSpace, TempFileOptions};
 use crate::step_rows::{StepRows, TransitionRows};
-use crate::{AdvisoryLocks, KeptRows, SessionSequences};
 
 /// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
 const WORKERS_MAX: usize = 32;
@@ -46,6 +47,8 @@ pub struct Resources {
     pub shares: Arc<Shares>,
     /// The sessions of all nodes.
     pub peers: Arc<Peers>,
+    /// Transaction IDs and their snapshots.
+    pub(crate) transaction_ids: Arc<TransactionIds>,
     /// Where work runs that outlives its statement.
     pub tasks: clock::Tasks,
     /// The node's cumulative statistics.
@@ -81,6 +84,7 @@ impl Resources {
         let stats = Arc::new(NodeStats::new((database.now()?.wall_ns / 1_000).cast_signed()));
         peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
         Ok(Resources {
+            transaction_ids: TransactionIds::start(database.clone(), peers.clone()),
             database,
             apart,
             stats,

@@ -35,8 +35,8 @@ use sql_context::activity::Sessions;
 use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::detached::DetachedSessions;
-use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobKind};
+use sql_peers::{Service, serve_tasks};
 
 use self::attempt::Attempt;
 use self::state::{RestorePayload, RestoreState};

@@ -6,7 +6,7 @@ use async_methods::async_methods;
 use bytes::Bytes;
 use kv_types::zone::Zone;
 use sql_error::SqlError;
-use sql_execute::peers::PeerNetwork;
+use sql_peers::PeerNetwork;
 use txn::{Span, Timestamp};
 
 /// Cluster operations other than reads and writes.

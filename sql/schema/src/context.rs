@@ -10,9 +10,10 @@ use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
 use sql_context::SessionView;
 use sql_context::activity::Activity;
+use sql_coordination::NodeSequences;
 use sql_error::SqlError;
 use sql_execute::routines::Routines;
-use sql_execute::{Actor, NodeSequences, Resources, Running};
+use sql_execute::{Actor, Resources, Running};
 use sql_types::Datum;
 
 use crate::cluster::ClusterView;

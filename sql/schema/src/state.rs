@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use sql_catalog::{CatalogManager, CatalogWriter, Committed, TableLocks, dropped};
+use sql_coordination::NodeSequences;
 use sql_error::SqlError;
-use sql_execute::NodeSequences;
 use txn::{Timestamp, Transaction};
 
 /// What a transaction has changed in the catalog.
@@ -21,7 +21,7 @@ pub struct DdlState {
     /// Reads below this timestamp may miss the rows of `fresh` indexes.
     pub filled_at: Timestamp,
     /// The sequences that it has altered without RESTART, in order.
-    pub handovers: Vec<sql_execute::CounterHandover>,
+    pub handovers: Vec<sql_coordination::CounterHandover>,
 }
 
 impl DdlState {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_catalog::{Catalog, CatalogManager, PrivateObjects};
 use sql_context::memory::Hold;
+use sql_coordination::NodeSequences;
 use sql_error::SqlError;
-use sql_execute::NodeSequences;
 use txn::{LocalTables, Timestamp, Transaction};
 
 /// The memory limit for a session's local rows. Their history takes the rest of it.

@@ -34,7 +34,7 @@ use parking_lot::Mutex;
 use sql_context::activity::Activity;
 use sql_error::SqlError;
 use sql_execute::outbox::Message;
-use sql_execute::peers::{PeerHandler, Peers, Service};
+use sql_peers::{PeerHandler, Peers, Service};
 use tokio::sync::watch;
 use txn::{Database, Timestamp, Transaction};
 

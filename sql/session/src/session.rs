@@ -66,9 +66,9 @@ use sql_context::activity::{Activity, Phase};
 use sql_context::apart::Apart;
 use sql_context::memory::{ClientMemory, Hold};
 use sql_context::share::Share;
+use sql_coordination::AdvisoryLocks;
+use sql_coordination::SessionSequences;
 use sql_error::{SqlError, code};
-use sql_execute::AdvisoryLocks;
-use sql_execute::SessionSequences;
 use sql_execute::deferred::DeferredChecks;
 use sql_types::PgType;
 

@@ -13,11 +13,12 @@ use sql_catalog::{CatalogManager, CatalogSettings};
 use sql_context::activity::{Activity, Sessions};
 use sql_context::names::TEMPORARY_SCHEMA_PREFIX;
 use sql_context::{RowIds, User};
+use sql_coordination::NodeSequences;
 use sql_destination::{MemoryStore, Root};
 use sql_error::SqlError;
-use sql_execute::peers::Peers;
-use sql_execute::{ColumnCacheSize, NodeSequences, Resources};
+use sql_execute::{ColumnCacheSize, Resources};
 use sql_jobs::Jobs;
+use sql_peers::Peers;
 use sql_schema::cluster::ClusterView;
 use sql_schema::password::Verifier;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use sql_error::SqlError;
-use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::Job;
+use sql_peers::{Dispatcher, Service};
 use tokio::time::Instant;
 use txn::ExportPosition;
 

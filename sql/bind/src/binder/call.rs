@@ -13,7 +13,7 @@ use super::coerce::check_comparable;
 use super::expression::row;
 use super::literal::{integer, string};
 use super::{Binder, Clause, Result, fail, name_parts, normalize, refuse_any};
-use crate::tree::{Advisory, Comparison, Effect, Expr, Op, SubqueryKind};
+use crate::tree::{Advisory, Comparison, Effect, Expr, Op, SubqueryKind, TransactionFunction};
 
 /// A call as it is written.
 #[derive(Default)]
@@ -32,12 +32,16 @@ pub(super) struct CallSyntax<'s> {
 }
 
 /// The functions that the executor computes itself: name, arguments, result.
-pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 31] = [
+pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 35] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
-    ("txid_current", &[], PgType::Int8, Effect::TransactionId),
-    ("txid_current_if_assigned", &[], PgType::Int8, Effect::TransactionIdIfAssigned),
-    ("pg_current_xact_id", &[], PgType::Xid8, Effect::TransactionId),
-    ("pg_current_xact_id_if_assigned", &[], PgType::Xid8, Effect::TransactionIdIfAssigned),
+    ("txid_current", &[], PgType::Int8, Effect::Transaction(TransactionFunction::Id)),
+    ("txid_current_if_assigned", &[], PgType::Int8, Effect::Transaction(TransactionFunction::IdIfAssigned)),
+    ("pg_current_xact_id", &[], PgType::Xid8, Effect::Transaction(TransactionFunction::Id)),
+    ("pg_current_xact_id_if_assigned", &[], PgType::Xid8, Effect::Transaction(TransactionFunction::IdIfAssigned)),
+    ("txid_current_snapshot", &[], PgType::TxidSnapshot, Effect::Transaction(TransactionFunction::Snapshot)),
+    ("pg_current_snapshot", &[], PgType::PgSnapshot, Effect::Transaction(TransactionFunction::Snapshot)),
+    ("txid_status", &[PgType::Int8], PgType::Text, Effect::Transaction(TransactionFunction::Status)),
+    ("pg_xact_status", &[PgType::Xid8], PgType::Text, Effect::Transaction(TransactionFunction::Status)),
     ("pg_stat_reset", &[], PgType::Void, Effect::ResetCounters),
     ("pg_stat_reset_single_table_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
     ("pg_stat_reset_single_function_counters", &[PgType::Oid], PgType::Void, Effect::ResetCounters),
@@ -292,6 +296,7 @@ impl Binder<'_> {
                 self.record_cast_call();
                 self.coerce(args.remove(0), ty)
             }
+            ("age", [id]) if id.ty.base == PgType::Xid => Ok(super::xmax::age(args.remove(0))),
             _ if let Some(function) = SizeFunction::named(name) => self.size_call(function, args),
             (_, [_]) if let Some(function) = StatisticsFunction::named(name) => self.statistic(function, args),
             _ if let Some(advisory) = Advisory::named(name) => self.advisory(name, advisory, args),

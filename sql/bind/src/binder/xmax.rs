@@ -5,7 +5,7 @@ use sql_types::{Datum, PgType};
 
 use super::scope::Item;
 use super::{Binder, Clause, Result};
-use crate::tree::{ColumnId, Comparison, Effect, Expr, Op};
+use crate::tree::{ColumnId, Comparison, Effect, Expr, Op, TransactionFunction};
 
 /// How RETURNING computes `xmax`: 0 for an inserted row, and the transaction's ID for one that ON CONFLICT has updated.
 pub(crate) struct Xmax {
@@ -47,12 +47,19 @@ impl Binder<'_> {
         // Assigning a transaction ID costs a round trip, which a comparison with zero does not need.
         let id = match outputs.iter().all(|output| only_compares_with_zero(output, column)) {
             true => Expr::constant(Datum::Oid(u32::MAX), PgType::Xid),
-            false => Expr::new(Op::Effect(Effect::TransactionId), Vec::new(), PgType::Xid),
+            false => Expr::new(Op::Effect(Effect::Transaction(TransactionFunction::Id)), Vec::new(), PgType::Xid),
         };
         let is_updated = self.new_column(PgType::Bool);
         let arms = vec![self.column(is_updated), id, Expr::constant(Datum::Oid(0), PgType::Xid)];
         Ok(Some(Xmax { column, is_updated, value: Expr::new(Op::Case, arms, PgType::Xid) }))
     }
+}
+
+/// `age(xid)`. That of `xmin` is refused only for an actual row, so that migrations of empty tables work.
+pub(super) fn age(id: Expr) -> Expr {
+    let is_hash = matches!(&id.op, Op::Call(function) if function.name == sql_functions::XMIN_OF);
+    let function = if is_hash { TransactionFunction::RowAge } else { TransactionFunction::Age };
+    Expr::new(Op::Effect(Effect::Transaction(function)), vec![id], PgType::Int4)
 }
 
 fn only_compares_with_zero(output: &Expr, column: ColumnId) -> bool {

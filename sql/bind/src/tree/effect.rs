@@ -46,10 +46,8 @@ pub enum Effect {
     NotificationUsage,
     /// `pg_export_snapshot`.
     ExportSnapshot,
-    /// `pg_current_xact_id` and `txid_current`.
-    TransactionId,
-    /// The same, but NULL in a transaction that has neither written nor asked for its ID.
-    TransactionIdIfAssigned,
+    /// A function of transaction IDs.
+    Transaction(TransactionFunction),
     /// `setseed`.
     SetSeed,
     /// `pg_reload_conf`.
@@ -67,6 +65,36 @@ impl Effect {
     pub fn sequence_fields() -> std::sync::Arc<[Field]> {
         let fields = [("last_value", PgType::Int8), ("is_called", PgType::Bool)];
         fields.map(|(name, ty)| Field { name: name.to_owned(), ty: ty.into() }).into()
+    }
+}
+
+/// The functions of transaction IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionFunction {
+    /// `pg_current_xact_id` and `txid_current`.
+    Id,
+    /// The same, but NULL in a transaction that has neither written nor asked for its ID.
+    IdIfAssigned,
+    /// `pg_current_snapshot` and `txid_current_snapshot`.
+    Snapshot,
+    /// `pg_xact_status` and `txid_status`.
+    Status,
+    /// `age(xid)`.
+    Age,
+    /// `age` of a row's `xmin`, which is only a hash. It fails if it is evaluated.
+    RowAge,
+}
+
+impl TransactionFunction {
+    /// Its name in plans.
+    pub fn name(self) -> &'static str {
+        match self {
+            TransactionFunction::Id => "pg_current_xact_id",
+            TransactionFunction::IdIfAssigned => "pg_current_xact_id_if_assigned",
+            TransactionFunction::Snapshot => "pg_current_snapshot",
+            TransactionFunction::Status => "pg_xact_status",
+            TransactionFunction::Age | TransactionFunction::RowAge => "age",
+        }
     }
 }
 

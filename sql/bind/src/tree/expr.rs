@@ -287,7 +287,9 @@ impl Op {
             }
             // Reading a sequence changes nothing, so the planner may skip it for unused columns and filtered rows.
             Op::Effect(Effect::SequenceValue | Effect::SequenceLastValue | Effect::SequenceIsCalled) => Traits::WAITS,
-            Op::Effect(Effect::CurrentPolicy) => Traits::WAITS,
+            Op::Effect(Effect::CurrentPolicy | Effect::Transaction(super::TransactionFunction::Snapshot)) => {
+                Traits::WAITS
+            }
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;

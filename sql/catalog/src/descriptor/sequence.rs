@@ -41,7 +41,7 @@ pub struct SequenceDescriptor {
     /// Whether it starts again at the end.
     #[serde(rename = "cycle")]
     pub cycle: bool,
-    /// Values a node takes at a time; 0 for the node's own choice.
+    /// Values a node takes at a time; 1 keeps them in order, and 0 leaves the number to the node.
     #[serde(rename = "cache", default)]
     pub cache: i64,
     /// The table and column it is dropped with.

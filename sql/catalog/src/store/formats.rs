@@ -21,6 +21,8 @@ fn catalog_keys() {
     golden.bytes("descriptor", keys::descriptor_key(ID));
     golden.bytes("lease", keys::lease_key(3));
     golden.bytes("transaction numbers", keys::transaction_number_key());
+    golden.bytes("transaction checkpoint", keys::transaction_checkpoint_key());
+    golden.bytes("transaction outcome", keys::transaction_outcome_key(5));
     golden.bytes("prepared transaction", keys::prepared_key("g"));
     golden.bytes("sequence", keys::sequence_key(ID));
     golden.bytes("sequence offset", keys::sequence_offset_key(ID));

@@ -12,12 +12,12 @@ use sql_catalog::peer_message::Signal;
 use sql_catalog::pg_catalog::BuiltInFunction;
 use sql_catalog::{BuiltIn, Privileges};
 use sql_context::interrupt::guarded;
+use sql_coordination::AdvisoryCaller;
 use sql_error::stack::level_async;
 use sql_functions::Volatility;
 use sql_types::{Datum, PgType};
 
 use super::{Execution, Result, aside, aside_async};
-use crate::advisory::Caller;
 use crate::routines::Invocation;
 
 /// How deep [`Execution::is_ready`] looks for subqueries.
@@ -232,13 +232,8 @@ impl<'p> Execution<'p> {
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
                     Box::pin(self.sequence_column(*column, &values[0])).await
                 }
-                Op::Effect(effect @ (Effect::TransactionId | Effect::TransactionIdIfAssigned)) => {
-                    Box::pin(crate::transaction_id::current(
-                        self.running,
-                        expr.ty.base,
-                        *effect != Effect::TransactionId,
-                    ))
-                    .await
+                Op::Effect(Effect::Transaction(function)) => {
+                    Box::pin(crate::transaction_id::call(self.running, *function, &values, expr.ty.base)).await
                 }
                 Op::Any if expr.args[2].traits.has(Traits::WAITS) && !values[1].is_null() => {
                     let mut rows = values.remove(1).into_elements().into_iter().map(|element| Ok(vec![element]));
@@ -370,7 +365,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::CurrVal => sequences.current(running.sequence(number(0) as u32)?)?,
         Effect::LastVal => sequences.last(&running.catalog, &running.catalog.enabled_in(&running.view))?,
         Effect::SequenceValue | Effect::SequenceIsCalled | Effect::SequenceData => unreachable!("read as a row"),
-        Effect::TransactionId | Effect::TransactionIdIfAssigned => unreachable!("the execution knows the result type"),
+        Effect::Transaction(_) => unreachable!("the execution knows the result type"),
         Effect::Statistic(_) => unreachable!("the execution caches the counters"),
         Effect::SetSeed => return set_seed(running, &args[0]),
         Effect::SequenceLastValue => {
@@ -406,12 +401,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             running.notify(args[0].as_str().unwrap_or_default(), args[1].as_str().unwrap_or_default())?;
             return Ok(Datum::Text(String::new()));
         }
-        Effect::Advisory(what) => {
-            let crate::Running { resources, transaction, view, memory, .. } = running;
-            let caller =
-                Caller { database: &resources.database, tasks: &resources.tasks, transaction, session: view, memory };
-            return running.advisory_locks.call(&caller, what, args).await;
-        }
+        Effect::Advisory(what) => return call_advisory(running, what, args).await,
         Effect::ExportSnapshot => {
             let snapshot = running.transaction.export_snapshot().await?;
             return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
@@ -421,6 +411,13 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return Ok(Datum::Text(String::new()));
         }
     }))
+}
+
+async fn call_advisory(running: &crate::Running, what: sql_bind::tree::Advisory, args: &[Datum]) -> Result<Datum> {
+    let crate::Running { resources, transaction, view, memory, .. } = running;
+    let (database, tasks) = (&resources.database, &resources.tasks);
+    let caller = AdvisoryCaller { database, tasks, transaction, session: view, memory };
+    running.advisory_locks.call(&caller, what, args).await
 }
 
 fn sleep_duration(argument: &Datum) -> Duration {

@@ -69,10 +69,13 @@ fn separate_sequences(context: &Context, table: &Table) -> (Vec<String>, Vec<Str
     let mut statements = Vec::new();
     for column in shown_columns(table).filter(|column| column.identity.is_none()) {
         for owned in context.catalog.owned_sequences(table.id, Some(column.id)) {
-            if sequence::serial_type(column, owned).is_none() {
+            if sequence::serial_type(&context.catalog, column, owned).is_none() {
                 let [name, table, column] = [&owned.name, &table.name, &column.name].map(|name| quote_identifier(name));
-                let create =
-                    format!("CREATE SEQUENCE IF NOT EXISTS {name} AS {}{}", owned.ty, sequence::options(owned));
+                let create = format!(
+                    "CREATE SEQUENCE IF NOT EXISTS {name} AS {}{}",
+                    owned.ty,
+                    sequence::options(&context.catalog, owned)
+                );
                 statements.push((create, format!("ALTER SEQUENCE {name} OWNED BY {table}.{column}")));
             }
         }
@@ -91,10 +94,10 @@ fn elements(context: &Context, table: &Table) -> Vec<String> {
 
 fn column_definition(context: &Context, table: &Table, column: &ColumnDescriptor) -> String {
     let owned = column.sequence_id.and_then(|id| context.catalog.sequence(id));
-    if let Some(serial) = owned.and_then(|owned| sequence::serial_type(column, owned)) {
+    if let Some(serial) = owned.and_then(|owned| sequence::serial_type(&context.catalog, column, owned)) {
         return format!("{} {serial} NOT NULL", quote_identifier(&column.name));
     }
-    let options = owned.map(|owned| sequence::options(owned)).filter(|options| !options.is_empty());
+    let options = owned.map(|owned| sequence::options(&context.catalog, owned)).filter(|options| !options.is_empty());
     let options = options.map(|options| format!(" ({})", options.trim_start())).unwrap_or_default();
 
     let mut ty = context.type_declaration(column.full_type().declared(), column.typmod);

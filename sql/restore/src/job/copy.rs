@@ -9,8 +9,8 @@ use futures::stream::FuturesOrdered;
 use prost::Message;
 use sql_backup::{Access, LANE_WIDTH, Node, Piece, Rows, Store};
 use sql_error::{SqlError, code};
-use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::JobId;
+use sql_peers::{Dispatcher, Service};
 use tokio::time::Instant;
 use txn::Timestamp;
 

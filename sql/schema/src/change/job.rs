@@ -45,8 +45,8 @@ use kv_types::version::Feature;
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
 use sql_execute::detached::DetachedSessions;
-use sql_execute::peers::{Service, serve_tasks};
 use sql_jobs::{Job, JobId, JobKind};
+use sql_peers::{Service, serve_tasks};
 
 pub(crate) use payload::{CHUNK_TASKS, Environment, ObjectChange, Payload};
 pub use wait::wait_for_jobs;

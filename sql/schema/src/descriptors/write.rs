@@ -65,6 +65,9 @@ impl Ddl<'_> {
         }
         ownership::check_roles_exist(&mut descriptor, &context.catalog)?;
         drop(context);
+        if is_new && let Descriptor::Sequence(sequence) = &descriptor {
+            crate::tables::sequence::notice_if_unordered(self, sequence);
+        }
         ownership::check_gated_roles(self, &mut descriptor)?;
         if let Err(gated) = self.node.cluster.require(NEW_BASE_TYPES)
             && descriptor.has_version_5_types()

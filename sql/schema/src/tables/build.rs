@@ -302,7 +302,7 @@ impl TableBuilder<'_> {
         let name = self.relation_name(name, column, "seq")?;
         let id = self.manager.allocate_id().await?;
         let column_id = self.column_mut(column)?.id;
-        let sequence = sequence_of_column(&self.context.session, id, &self.table, column_id, &name, ty, clauses)?;
+        let sequence = sequence_of_column(&self.context, id, &self.table, column_id, &name, ty, clauses)?;
         if let Some(owner) = &clauses.owned_by {
             // As in PostgreSQL, the clause is checked, but the identity column owns the sequence.
             owner_of(&self.context.catalog, &self.context.session, owner, &sequence)?;

@@ -7,8 +7,8 @@ use sql_bind::{name_parts, normalize};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Acl, Descriptor, Identity, LockMode, RelationRef, SequenceDescriptor, TableDescriptor};
 use sql_context::SessionView;
+use sql_coordination::CounterHandover;
 use sql_error::{SqlError, code};
-use sql_execute::CounterHandover;
 use sql_parser::ddl::CreateSequence;
 use sql_parser::{SequenceChange, SequenceClauses};
 use sql_types::{Names, PgType, from_sqlparser};
@@ -19,6 +19,9 @@ use crate::names::{check_relation_name, exists_already, resolve};
 use crate::objects::ownership::new_owner;
 use crate::objects::schema::new_schema;
 use crate::objects::temporary::place_object;
+
+/// Its default, -1, does not read as a size.
+const DEFAULT_CACHE: &str = "default_sequence_cache";
 
 pub(crate) async fn create_sequence(
     ddl: &mut Ddl<'_>,
@@ -38,7 +41,7 @@ pub(crate) async fn create_sequence(
         None => PgType::Int8,
     };
     let id = ddl.node.manager.allocate_id().await?;
-    let mut sequence = with_clauses(plain(&view, id, schema_id, &name, view.user().id, ty)?, clauses)?;
+    let mut sequence = with_clauses(plain(&ddl.context(), id, schema_id, &name, view.user().id, ty)?, clauses)?;
     if let Some(owner) = &clauses.owned_by {
         sequence.owned_by = owner_of(&catalog, &view, owner, &sequence)?;
     }
@@ -209,7 +212,7 @@ pub(crate) fn owner_of(
 
 /// The sequence of a serial or identity column.
 pub(crate) fn sequence_of_column(
-    view: &SessionView,
+    context: &Context,
     id: u32,
     table: &TableDescriptor,
     column_id: u32,
@@ -217,7 +220,7 @@ pub(crate) fn sequence_of_column(
     ty: PgType,
     clauses: &SequenceClauses,
 ) -> Result<SequenceDescriptor, SqlError> {
-    let mut sequence = with_clauses(plain(view, id, table.schema_id, name, table.owner, ty)?, clauses)?;
+    let mut sequence = with_clauses(plain(context, id, table.schema_id, name, table.owner, ty)?, clauses)?;
     sequence.owned_by = Some((table.id, column_id));
     Ok(sequence)
 }
@@ -270,8 +273,42 @@ fn largest(ty: PgType) -> Result<i64, SqlError> {
     })
 }
 
+/// Tells the client that a new sequence is not ordered, unless it has asked for that.
+pub(crate) fn notice_if_unordered(ddl: &mut Ddl<'_>, sequence: &SequenceDescriptor) {
+    let is_default = sequence.cache == 0 && ddl.view().settings.integer(DEFAULT_CACHE).is_none();
+    if is_default && ddl.catalog().prefers_sequence_blocks(sequence.schema_id) {
+        let message = format!("values of sequence \"{}\" will not be in order across nodes", sequence.name);
+        let notice = SqlError::new("00000", message)
+            .detail("In a multi-region database, each node reserves blocks of values.")
+            .hint("CACHE 1 keeps them in order, but nextval may then wait for another region.");
+        ddl.host.notice(notice);
+    }
+}
+
+/// Tells the client that a database which has got its first region keeps its ordered sequences.
+pub(crate) fn notice_of_ordered(ddl: &mut Ddl<'_>, database_id: u32) {
+    let catalog = ddl.catalog();
+    let is_in_database = |schema_id| catalog.schema_by_id(schema_id).is_some_and(|of| of.database_id == database_id);
+    let mut ordered = catalog.sequences().filter(|sequence| sequence.cache == 1 && is_in_database(sequence.schema_id));
+    if let Some(sequence) = ordered.find(|sequence| !catalog.is_temporary(sequence.schema_id)) {
+        let message =
+            format!("nextval of ordered sequences, such as \"{}\", may wait for another region", sequence.name);
+        ddl.host.notice(
+            SqlError::new("00000", message).hint("ALTER SEQUENCE ... CACHE 256 lets each node reserve blocks."),
+        );
+    }
+}
+
+fn default_cache(context: &Context, schema_id: u32) -> i64 {
+    match context.session.settings.integer(DEFAULT_CACHE) {
+        Some(cache) => cache as i64,
+        None if context.catalog.prefers_sequence_blocks(schema_id) => 0,
+        None => 1,
+    }
+}
+
 fn plain(
-    view: &SessionView,
+    context: &Context,
     id: u32,
     schema_id: u32,
     name: &str,
@@ -290,7 +327,7 @@ fn plain(
         min: 1,
         max: largest(ty)?,
         cycle: false,
-        cache: view.settings.integer("default_sequence_cache").unwrap_or(0) as i64,
+        cache: default_cache(context, schema_id),
         owned_by: None,
         altered_counter: None,
         comment: None,

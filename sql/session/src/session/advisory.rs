@@ -1,7 +1,7 @@
-//! What a session does for its advisory locks around statements and transactions. For the locks, see [`sql_execute::AdvisoryLocks`].
+//! What a session does for its advisory locks around statements and transactions. For the locks, see [`sql_coordination::AdvisoryLocks`].
 
+use sql_coordination::AdvisoryMark;
 use sql_error::SqlError;
-use sql_execute::AdvisoryMark;
 
 use super::Session;
 

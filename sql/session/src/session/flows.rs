@@ -4,9 +4,10 @@
 use std::sync::Arc;
 
 use sql_context::memory::ClientMemory;
+use sql_coordination::SessionSequences;
+use sql_execute::Running;
 use sql_execute::executor::set_up_flow;
-use sql_execute::peers::{PeerHandler, Service};
-use sql_execute::{Running, SessionSequences};
+use sql_peers::{PeerHandler, Service};
 use txn::Transaction;
 
 use super::Session;

@@ -12,9 +12,10 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use sql_coordination::SessionSequences;
 use sql_error::stack::contained_async;
 use sql_error::{RetryScope, SqlError};
-use sql_execute::{Running, SessionSequences};
+use sql_execute::Running;
 use sql_types::Datum;
 use txn::ConcurrentStatements;
 

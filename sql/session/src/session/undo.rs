@@ -13,8 +13,8 @@
 //! [`SessionMark`] too, so a scope that is abandoned needs no cleanup of its own.
 
 use sql_context::SeededRandom;
+use sql_coordination::{AdvisoryMark, LastValues};
 use sql_execute::deferred::DeferredMark;
-use sql_execute::{AdvisoryMark, LastValues};
 use sql_schema::DdlState;
 
 use super::Session;

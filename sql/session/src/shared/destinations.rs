@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kv_types::version::Feature;
 use sql_destination::{CallNode, Destinations};
 use sql_error::{SqlError, code};
-use sql_execute::peers::{Peers, Service};
+use sql_peers::{Peers, Service};
 use sql_schema::cluster::ClusterView;
 
 use super::SqlSettings;

@@ -11,8 +11,8 @@ use sql_catalog::peer_message::SessionReport;
 use sql_catalog::prepared::{self, Entry};
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
-use sql_execute::peers::Peers;
 use sql_jobs::{JobCluster, JobId};
+use sql_peers::Peers;
 use sql_schema::cluster::ClusterView;
 use txn::{Database, Span};
 

@@ -43,11 +43,10 @@ fn ddl_is_not_delayed_by_readers_of_the_catalog() {
 }
 
 #[test]
-fn a_default_cache_of_one_orders_serial_columns_across_nodes() {
+fn new_sequences_are_ordered_across_nodes() {
     in_runtime(async {
         let [near, far] = near_and_far().await;
         let mut clients = [session(&near).await, session(&far).await];
-        run(&mut clients[0], "SET default_sequence_cache = 1").await.expect("set");
         run(&mut clients[0], "CREATE TABLE t (id serial); CREATE SEQUENCE s").await.expect("created");
 
         for sequence in ["t_id_seq", "s"] {
@@ -129,7 +128,7 @@ fn the_state_of_a_sequence_that_another_node_caches_takes_one_trip() {
     in_runtime(async {
         let [near, far] = near_and_far().await;
         let (mut writer, mut client) = (session(&near).await, session(&far).await);
-        run(&mut writer, "CREATE TABLE t (id serial)").await.expect("created");
+        run(&mut writer, "SET default_sequence_cache = 0; CREATE TABLE t (id serial)").await.expect("created");
         run(&mut client, "SELECT last_value FROM t_id_seq").await.expect("read");
 
         for _ in 0..3 {

@@ -25,6 +25,11 @@ impl Snapshot {
         Snapshot::decode(datum.encoded_bytes())
     }
 
+    /// The value of either type.
+    pub fn datum(&self, ty: PgType) -> Datum {
+        self.encode(ty).into()
+    }
+
     fn decode(bytes: &[u8]) -> Snapshot {
         let words = bytes.get(4..).unwrap_or_default().as_chunks::<8>().0;
         let mut ids = checkpoint::each(words.iter()).map(|word| u64::from_be_bytes(*word));

@@ -116,6 +116,7 @@ impl Printer<'_, '_> {
             Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Size(function)) => call(function.name()),
             Op::Effect(Effect::Statistic(function)) => call(function.name()),
+            Op::Effect(Effect::Transaction(function)) => call(function.name()),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
             Op::Effect(effect) => call(&format!("{effect:?}").to_lowercase()),
             Op::Subquery(subquery) if matches!(subquery.kind, SubqueryKind::In | SubqueryKind::Keys) => {

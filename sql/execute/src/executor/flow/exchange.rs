@@ -22,6 +22,7 @@ use futures::{Stream, TryStreamExt, stream};
 use parking_lot::Mutex;
 use prost::Message;
 use sql_error::SqlError;
+use sql_peers::Service;
 use tokio::sync::Notify;
 
 use super::shared::{Flow, Piece, Pull, Request, Setup};
@@ -29,7 +30,6 @@ use crate::columns::copy_batch;
 use crate::engine::from_datafusion;
 use crate::executor::Result;
 use crate::mutation::{self, Mutant};
-use crate::peers::Service;
 
 const PIECE_BYTES_MAX: usize = 1 << 20;
 

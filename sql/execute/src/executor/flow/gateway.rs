@@ -10,6 +10,7 @@ use prost::Message;
 use sql_catalog::peer_message;
 use sql_context::apart::Items;
 use sql_error::SqlError;
+use sql_peers::Service;
 use txn::{LeafInput, Span};
 
 use super::host::{EXPIRY, Host};
@@ -19,7 +20,6 @@ use super::{result, stages};
 use crate::Running;
 use crate::engine::{Plan, from_datafusion};
 use crate::executor::Result;
-use crate::peers::Service;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 const _: () = assert!(RENEWAL_INTERVAL.as_millis() + CALL_TIMEOUT.as_millis() < EXPIRY.as_millis());

@@ -16,6 +16,7 @@ use sql_context::memory::Account;
 use sql_context::{cpu, interrupt};
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
+use sql_peers::{FlowId, Service};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use txn::Transaction;
 
@@ -24,7 +25,6 @@ use super::shared::{Call, Flow, LEVELS, Piece, Pull, Request, SetPlan, Setup};
 use super::spec::{FlowSpec, ScanSpec};
 use crate::engine::from_datafusion;
 use crate::executor::Result;
-use crate::peers::{FlowId, Service};
 use crate::{Resources, Running};
 
 /// A flow ends by itself when its gateway has not renewed it for so long.

@@ -16,6 +16,7 @@ use prost::{Message, Oneof};
 use sql_context::CancelToken;
 use sql_error::SqlError;
 use sql_error::stack::contained_async;
+use sql_peers::{FlowId, Service};
 use sql_plan::QueryPlan;
 use tokio::sync::Notify;
 use txn::{LeafInput, LeafOutput, Span};
@@ -24,7 +25,6 @@ use super::spec::FlowSpec;
 use crate::Running;
 use crate::engine::from_datafusion;
 use crate::executor::Result;
-use crate::peers::{FlowId, Service};
 
 /// For so many levels a flow's tasks have room on their stacks: its plans and expressions are bounded.
 pub(super) const LEVELS: usize = 64;

@@ -8,8 +8,8 @@ use sql_catalog::{
     Catalog, Descriptor, ForeignKeyDescriptor, JobLocks, JobStep, LockMode, PendingChange, Shadow, ShadowState,
     TableDescriptor, dropped,
 };
+use sql_coordination::CounterHandover;
 use sql_error::{RetryScope, SqlError};
-use sql_execute::CounterHandover;
 use tokio::time::Instant;
 
 use super::conflicts;

@@ -17,8 +17,8 @@ use futures::stream::FuturesUnordered;
 use shortcuts::Shortcut;
 use sql_catalog::peer_message::{decode, encode};
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::peers::{Dispatcher, Service};
 use sql_jobs::{JobId, waiting_for};
+use sql_peers::{Dispatcher, Service};
 use txn::{Span, Timestamp};
 
 use super::chunk;

@@ -68,7 +68,9 @@ pub(crate) async fn alter_regions(ddl: &mut Ddl<'_>, name: &Ident, change: &Regi
         }
         (None, RegionChange::SetPrimary { region }) => {
             let clauses = RegionClauses { primary: Some(region.clone()), ..RegionClauses::default() };
-            return create_regions(ddl, &database, &clauses).await;
+            create_regions(ddl, &database, &clauses).await?;
+            crate::tables::sequence::notice_of_ordered(ddl, database.id);
+            return Ok(());
         }
         (regions, _) => regions.clone().ok_or_else(|| no_regions(&database.name))?,
     };

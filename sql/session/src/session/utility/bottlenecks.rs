@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use sql_catalog::{Catalog, KeyFormatter, index_of_key};
 use sql_context::Row;
-use sql_execute::peers::HotKeyReport;
+use sql_peers::HotKeyReport;
 use sql_stats::{ConflictReport, Request};
 use sql_types::PgType::{Float8, Int8, Text};
 use sql_types::{Datum, Interval, PgType};

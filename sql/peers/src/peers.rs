@@ -124,9 +124,11 @@ pub trait PeerNetwork: Send + Sync + 'static {
 /// Asks the nodes of the cluster, this one included, and answers them.
 pub struct Peers {
     node_id: u64,
-    pub(crate) network: Arc<dyn PeerNetwork>,
+    /// The layers below SQL.
+    pub network: Arc<dyn PeerNetwork>,
     sessions: Arc<Sessions>,
-    manager: Arc<CatalogManager>,
+    /// The catalog, whose leases say which nodes may run transactions.
+    pub manager: Arc<CatalogManager>,
     tasks: clock::Tasks,
     nudges: nudges::Nudges,
     services: Mutex<service::Services>,
@@ -168,7 +170,7 @@ impl Peers {
     }
 
     /// See [`PeerNetwork::believed_leaseholder`].
-    pub(crate) fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
+    pub fn believed_leaseholder(&self, key: &[u8]) -> Option<(u64, Bytes)> {
         self.network.believed_leaseholder(key)
     }
 
@@ -252,7 +254,7 @@ impl Peers {
     ///
     /// # Errors
     /// 22003 for a negative time; 57014 for a signal to oneself, which stops the statement in hand.
-    pub(crate) async fn signal_backend(
+    pub async fn signal_backend(
         &self,
         asker: &Activity,
         pid: i32,

@@ -13,7 +13,8 @@ use super::{NodeSequences, exhausted};
 
 /// The node's sequences, as one of its sessions uses them.
 pub struct SessionSequences {
-    pub(crate) node: Arc<NodeSequences>,
+    /// What all sessions of the node share.
+    pub node: Arc<NodeSequences>,
     state: Arc<Mutex<Drawn>>,
     /// Of a [fork](SessionSequences::fork): each value that it has returned, as a block.
     tentative: Option<Mutex<Vec<Block>>>,
@@ -142,7 +143,7 @@ impl SessionSequences {
     }
 
     /// Reserves the next `count` values at once.
-    pub(crate) async fn prepare(
+    pub async fn prepare(
         &self,
         catalog: &Catalog,
         pinned: &Arc<SequenceDescriptor>,
@@ -169,7 +170,7 @@ impl SessionSequences {
     }
 
     /// `nextval`; 2200H when the sequence is exhausted.
-    pub(crate) async fn next(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>) -> Result<i64, SqlError> {
+    pub async fn next(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>) -> Result<i64, SqlError> {
         let manager = &self.node.manager;
         let (sequence, lease) = manager.lease_sequence(catalog, pinned).await?;
 
@@ -200,18 +201,18 @@ impl SessionSequences {
     }
 
     /// Whether the values that it returns can be [given back](Self::give_back).
-    pub(crate) fn is_tentative(&self) -> bool {
+    pub fn is_tentative(&self) -> bool {
         self.tentative.is_some()
     }
 
     /// `currval`; 55000 before the first `nextval`.
-    pub(crate) fn current(&self, sequence: &SequenceDescriptor) -> Result<i64, SqlError> {
+    pub fn current(&self, sequence: &SequenceDescriptor) -> Result<i64, SqlError> {
         let value = self.state.lock().values.current.get(&sequence.id).copied();
         value.ok_or_else(|| undefined(&format!("currval of sequence \"{}\"", sequence.name)))
     }
 
     /// `lastval`; 55000 also if the sequence was dropped, 42501 without a privilege on it.
-    pub(crate) fn last(&self, catalog: &Catalog, roles: &EnabledRoles) -> Result<i64, SqlError> {
+    pub fn last(&self, catalog: &Catalog, roles: &EnabledRoles) -> Result<i64, SqlError> {
         let last = self.state.lock().values.last;
         let sequence = last.and_then(|id| catalog.sequence(id)).ok_or_else(|| undefined("lastval"))?;
         roles.require(sequence.securable(), Privileges::USAGE | Privileges::SELECT)?;
@@ -219,7 +220,7 @@ impl SessionSequences {
     }
 
     /// `setval`; 22003 for a value outside the sequence's bounds.
-    pub(crate) async fn set(
+    pub async fn set(
         &self,
         catalog: &Catalog,
         sequence: &Arc<SequenceDescriptor>,

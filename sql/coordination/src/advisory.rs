@@ -27,7 +27,8 @@ use sql_types::Datum;
 use txn::{Database, HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy};
 
 /// What a call of one of the functions is made in.
-pub(crate) struct Caller<'a> {
+#[allow(missing_docs, reason = "the fields are those of the calling statement")]
+pub struct AdvisoryCaller<'a> {
     pub database: &'a Database,
     pub tasks: &'a Tasks,
     pub transaction: &'a Transaction,
@@ -119,7 +120,7 @@ pub struct AdvisoryMark {
 
 impl AdvisoryLocks {
     /// Calls one of the functions, with arguments that are not NULL.
-    pub(crate) async fn call(&self, caller: &Caller<'_>, what: Advisory, args: &[Datum]) -> Result<Datum, SqlError> {
+    pub async fn call(&self, caller: &AdvisoryCaller<'_>, what: Advisory, args: &[Datum]) -> Result<Datum, SqlError> {
         let lock = |is_shared| {
             let strength = if is_shared { LockStrength::Share } else { LockStrength::Exclusive };
             (key_of(caller.session.database_id, args), strength)
@@ -145,7 +146,7 @@ impl AdvisoryLocks {
 
     async fn lock(
         &self,
-        caller: &Caller<'_>,
+        caller: &AdvisoryCaller<'_>,
         lock: Lock,
         scope: AdvisoryScope,
         is_tried: bool,
@@ -173,7 +174,7 @@ impl AdvisoryLocks {
     }
 
     /// The holder, begun if there is none, and ready to wait for the statement in hand.
-    fn holder(&self, caller: &Caller<'_>) -> Result<Arc<Transaction>, SqlError> {
+    fn holder(&self, caller: &AdvisoryCaller<'_>) -> Result<Arc<Transaction>, SqlError> {
         let mut state = self.0.lock();
         let holder = match &state.holder {
             Some(holder) => holder.clone(),

@@ -14,7 +14,7 @@ const BLOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Peers {
     /// Returns once no node can use the values that it has reserved from a counter so far.
-    pub(crate) async fn revoke_sequence_blocks(&self, counter: u32) -> Result<(), SqlError> {
+    pub async fn revoke_sequence_blocks(&self, counter: u32) -> Result<(), SqlError> {
         self.manager.sequence_cache.unused(counter, true);
         if mutation::is(Mutant::SetvalStaysLocal) {
             return Ok(());
@@ -33,7 +33,7 @@ impl Peers {
     }
 
     /// The same, given the [blocks of other nodes](Peers::unused_blocks). Waits for those only if this node lacks the block.
-    pub(crate) async fn first_unused_among(
+    pub async fn first_unused_among(
         &self,
         counter: u32,
         end: i64,
@@ -48,7 +48,7 @@ impl Peers {
     }
 
     /// The first unused position and the end of each other node's last block.
-    pub(crate) async fn unused_blocks(&self, counter: u32, revoke: bool) -> Vec<(i64, i64)> {
+    pub async fn unused_blocks(&self, counter: u32, revoke: bool) -> Vec<(i64, i64)> {
         let question = Question::SequenceBlock { counter, revoke };
         let live = self.others().filter(|peer| peer.is_live);
         let answers = join_all(live.map(|peer| self.ask_within(peer.node_id, &question, BLOCK_TIMEOUT))).await;

@@ -24,7 +24,7 @@ impl NodeSequences {
         catalog: &Catalog,
         sequence: &SequenceDescriptor,
     ) -> Option<RangeInclusive<i64>> {
-        catalog.database_by_id(catalog.schema_by_id(sequence.schema_id)?.database_id)?.regions.as_ref()?;
+        catalog.prefers_sequence_blocks(sequence.schema_id).then_some(())?;
         let usual = Some(self.block_size(sequence)).filter(|size| *size > 1)?;
         if sequence.cache > 0 {
             return Some(usual..=usual);

@@ -22,7 +22,7 @@ const OLD_REFUSAL: &str = "a message of another version";
 
 impl Peers {
     /// Answers requests about this node's statistics from now on.
-    pub(crate) fn serve_statistics(&self, stats: Arc<NodeStats>, database: txn::Database, apart: Apart) {
+    pub fn serve_statistics(&self, stats: Arc<NodeStats>, database: txn::Database, apart: Apart) {
         let sessions = self.sessions.clone();
         let handler: PeerHandler = Box::new(move |request| {
             let (stats, sessions, apart) = (stats.clone(), sessions.clone(), apart.clone());
@@ -47,7 +47,7 @@ impl Peers {
     }
 
     /// The largest backlog of any listener in the cluster, as a fraction of its limit.
-    pub(crate) async fn notification_usage(&self, asker: &Activity) -> f64 {
+    pub async fn notification_usage(&self, asker: &Activity) -> f64 {
         let consequence = "The result does not cover its listeners.";
         let fractions = self.collect_reports::<f64>(Service::NotificationUsage, Bytes::new(), asker, consequence).await;
         fractions.into_iter().fold(0.0, f64::max)

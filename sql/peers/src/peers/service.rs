@@ -45,6 +45,8 @@ pub enum Service {
     HotKeys,
     /// Reads chunks of tables for schema change jobs. Nodes of cluster version 5 refuse this.
     SchemaChange,
+    /// Reports the IDs of running transactions. Nodes of cluster version 5 refuse this.
+    TransactionIds,
 }
 
 impl Service {
@@ -63,6 +65,7 @@ impl Service {
             Service::ConsoleBacklog => [&[22], request].concat(),
             Service::HotKeys => [&[23], request].concat(),
             Service::SchemaChange => [&[24], request].concat(),
+            Service::TransactionIds => [&[29], request].concat(),
         }
         .into()
     }
@@ -83,6 +86,7 @@ impl Service {
             (22, request) => (Service::ConsoleBacklog, request),
             (23, request) => (Service::HotKeys, request),
             (24, request) => (Service::SchemaChange, request),
+            (29, request) => (Service::TransactionIds, request),
             _ => return None,
         };
         Some((service, message.slice_ref(request)))
@@ -106,19 +110,20 @@ impl Peers {
     }
 
     /// Nobody answers for a service any more.
-    pub(crate) fn withdraw(&self, service: Service) {
+    pub fn withdraw(&self, service: Service) {
         // It is dropped without the lock.
         let _handler = self.services.lock().handlers.remove(&service);
     }
 
     /// One that this process has not given out before.
-    pub(crate) fn new_number(&self) -> u64 {
+    pub fn new_number(&self) -> u64 {
         let mut services = self.services.lock();
         services.numbers += 1;
         services.numbers
     }
 
-    pub(crate) fn new_flow_id(&self, transaction: TxnId) -> FlowId {
+    /// Identifies a new distributed query of a transaction.
+    pub fn new_flow_id(&self, transaction: TxnId) -> FlowId {
         let mut id = [0; 24];
         id[..16].copy_from_slice(&transaction.to_bytes());
         id[16..].copy_from_slice(&self.new_number().to_be_bytes());
@@ -146,7 +151,7 @@ impl Peers {
             Service::Files => "it serves no files yet",
             Service::Backup | Service::Restore | Service::SchemaChange => "it runs no jobs yet",
             Service::FlowSetup | Service::Statistics | Service::NotificationUsage => "it runs no queries yet",
-            Service::Diagnostics | Service::HotKeys => "it is still starting",
+            Service::Diagnostics | Service::HotKeys | Service::TransactionIds => "it is still starting",
             Service::Flow(_) => "its flow has ended",
             Service::Console | Service::ConsoleBacklog => "its console has not started",
         };

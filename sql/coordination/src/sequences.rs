@@ -1,5 +1,7 @@
 //! Sequences on one node: reserves blocks of values from the counters, and reads and sets their state.
 //!
+//! An ordered sequence (`CACHE 1`) has no blocks: each call or batch of rows draws from the counter's leaseholder.
+//!
 //! None of this is part of the client's transaction. [`sql_catalog::sequence_cache`] says when a block may be used.
 
 mod handover;
@@ -14,19 +16,22 @@ pub use temporary::TemporaryCounters;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use futures::future::{Either, select};
+use futures::future::{Either, select, try_join};
 use parking_lot::Mutex;
 use shortcuts::Shortcut;
 use sql_catalog::sequence_cache::{Block, BlockLease};
 use sql_catalog::sequence_counter::{CounterRecord, SequenceState};
 use sql_catalog::{Catalog, CatalogManager, SequenceDescriptor, sequence_key, sequence_offset_key};
 use sql_error::{RetryScope, SqlError, code};
+use sql_peers::Peers;
 use txn::{RegionTrace, RegionTrips};
-
-use crate::peers::Peers;
 
 /// A sequence with fewer values is not cached by default: other nodes would find it exhausted too early.
 const CACHED_VALUES_MIN: u64 = 1024;
+
+/// A failure skips at most this many values of an ordered sequence, and at most this fraction of them.
+const RESERVE_MAX: u64 = 1024;
+const RESERVES_MIN: u64 = 1024;
 
 /// How often `setval` tries to read the leases while their range is unavailable.
 const REVOKE_ATTEMPTS: u32 = 5;
@@ -36,9 +41,10 @@ pub struct NodeSequences {
     /// The counters of temporary sequences.
     pub temporary: TemporaryCounters,
     database: txn::Database,
-    pub(crate) manager: Arc<CatalogManager>,
+    /// The node's catalog, which also has the cached blocks.
+    pub manager: Arc<CatalogManager>,
     peers: Arc<Peers>,
-    /// The block size of a sequence without a CACHE clause.
+    /// The block size of a sequence whose `cache` is 0.
     default_cache: i64,
     /// What the last reservation has cost. Calls that wait for the reservation of another report this.
     last_trips: Mutex<RegionTrips>,
@@ -245,12 +251,15 @@ impl NodeSequences {
     ) -> Result<Block, txn::Error> {
         let counter = sequence.counter();
         let trace = RegionTrace::default();
-        let increment = |key, by| trace.clone().scope(self.database.increment(key, by));
-        let end = increment(sequence_key(counter.id), positions).await?;
-        let offset = match counter.step.unsigned_abs() {
-            1 => 0,
-            _ => increment(sequence_offset_key(counter.id), 0).await?,
+        let reserve_max = reserve_max(sequence);
+        let end = self.database.draw(sequence_key(counter.id), positions, reserve_max);
+        let offset = async {
+            match counter.step.unsigned_abs() {
+                1 => Ok(0),
+                _ => self.database.draw(sequence_offset_key(counter.id), 0, 1).await,
+            }
         };
+        let (end, offset) = trace.clone().scope(try_join(end, offset)).await?;
         *self.last_trips.lock() = trace.trips();
         Ok(Block { positions: end - positions..end, offset, sequence: sequence.clone(), lease })
     }
@@ -293,6 +302,13 @@ impl NodeSequences {
         }
         Ok(())
     }
+}
+
+/// How far ahead the counter's leaseholder may store its bound. Blocks already save the consensus rounds.
+fn reserve_max(sequence: &SequenceDescriptor) -> u32 {
+    let values = sequence.max.abs_diff(sequence.min) / sequence.increment.unsigned_abs();
+    let is_ordered = sequence.cache == 1 && sequence.stride() == 1;
+    if is_ordered { (values / RESERVES_MIN).clamp(1, RESERVE_MAX) as u32 } else { 1 }
 }
 
 fn exhausted(sequence: &SequenceDescriptor) -> SqlError {
