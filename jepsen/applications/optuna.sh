@@ -1,7 +1,6 @@
 # Three processes share one study.
 # pip: optuna==5.1.0 psycopg2-binary
 # isolation: read committed
-# sequences: ordered
 export OPTUNA_STORAGE=${DATABASE_URL/postgresql/postgresql+psycopg2}
 optuna create-study --study-name parabola
 three python -c '

@@ -1,6 +1,5 @@
 # Registers a user, creates a room, sends messages, and finds them by sync and by search.
 # pip: matrix-synapse==1.163.2 psycopg2-binary
-# sequences: ordered
 cat >homeserver.yaml <<END
 server_name: localhost
 report_stats: false

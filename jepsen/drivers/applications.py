@@ -75,10 +75,6 @@ class Application:
             db.execute(sql.SQL("CREATE DATABASE {} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'").format(database))
             if level := " ".join(self.needs("isolation")):
                 db.execute(sql.SQL("ALTER DATABASE {} SET default_transaction_isolation = {}").format(database, level))
-            if self.needs("sequences") == ["ordered"]:
-                # PostgreSQL has no such setting, and needs none.
-                with suppress(psycopg.errors.UndefinedObject):
-                    db.execute(sql.SQL("ALTER DATABASE {} SET default_sequence_cache = 1").format(database))
         return name
 
     def run(self, sql_port: int, http_port: int, directory: Path) -> bool:

@@ -32,6 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
 
 const GATED_BY_6: &[&str] = &[
+    "SELECT pg_current_snapshot()",
     "ALTER ROLE root SET role_limit.weight = 100",
     "CREATE EXTERNAL CONNECTION gated AS 'nodelocal://1/gated'",
     "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
