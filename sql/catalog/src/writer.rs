@@ -38,7 +38,7 @@ pub struct CatalogWriter {
     /// The descriptors to store; `None` to delete.
     changes: imbl::OrdMap<u32, Option<Arc<Descriptor>>>,
     /// Tables that get a new version even if they are unchanged.
-    touched: BTreeSet<u32>,
+    touched: imbl::OrdSet<u32>,
     claims: Claims,
     /// The locks to take together; see [`CatalogWriter::gather_locks`].
     gathered: Option<Claims>,
@@ -64,7 +64,7 @@ impl CatalogWriter {
             manager: manager.clone(),
             base,
             changes: imbl::OrdMap::new(),
-            touched: BTreeSet::new(),
+            touched: imbl::OrdSet::new(),
             claims: Claims::default(),
             gathered: None,
             guards: BTreeSet::new(),

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use imbl::OrdSet;
 use sql_catalog::{CatalogManager, CatalogWriter, Committed, TableLocks, dropped};
 use sql_coordination::NodeSequences;
 use sql_error::SqlError;
 use txn::{Timestamp, Transaction};
 
-/// What a transaction has changed in the catalog.
+/// What a transaction has changed in the catalog. It is cloned before every statement, so its sets are persistent.
 #[derive(Clone)]
 pub struct DdlState {
     /// Holds the changed descriptors.
     pub writer: CatalogWriter,
     /// Tables that it has made itself, which nobody else can use and it need not lock.
-    pub created: BTreeSet<u32>,
+    pub created: OrdSet<u32>,
     /// Tables and indexes (table, index) that nobody else can see before the commit.
-    pub fresh: BTreeSet<(u32, u32)>,
+    pub fresh: OrdSet<(u32, u32)>,
     /// Indexes (table, index) that nobody uses after the commit.
-    pub stale: BTreeSet<(u32, u32)>,
+    pub stale: OrdSet<(u32, u32)>,
     /// Reads below this timestamp may miss the rows of `fresh` indexes.
     pub filled_at: Timestamp,
     /// The sequences that it has altered without RESTART, in order.
@@ -29,20 +30,19 @@ impl DdlState {
     pub fn new(writer: CatalogWriter) -> Self {
         DdlState {
             writer,
-            created: BTreeSet::new(),
-            fresh: BTreeSet::new(),
-            stale: BTreeSet::new(),
+            created: OrdSet::new(),
+            fresh: OrdSet::new(),
+            stale: OrdSet::new(),
             filled_at: Timestamp::MIN,
             handovers: Vec::new(),
         }
     }
 
     /// After the commit: the indexes (table, index) that nobody has ever seen, those of statements that were repeated among them.
-    pub fn unused(mut self) -> BTreeSet<(u32, u32)> {
+    pub fn unused(self) -> BTreeSet<(u32, u32)> {
         let catalog = &self.writer.catalog;
         let is_used = |table: u32, index: u32| catalog.table(table).is_some_and(|table| table.has_index_at(index));
-        self.fresh.retain(|(table, index)| !is_used(*table, *index));
-        self.fresh
+        self.fresh.iter().copied().filter(|(table, index)| !is_used(*table, *index)).collect()
     }
 
     /// Commits the transaction with these changes. If any is stored, the commit also releases `locks`.
@@ -63,7 +63,7 @@ impl DdlState {
             transaction.spill().await?;
         }
 
-        for &(table, index) in self.stale.difference(&self.fresh) {
+        for &(table, index) in self.stale.iter().filter(|index| !self.fresh.contains(*index)) {
             let is_used = self.writer.catalog.table(table).is_some_and(|table| table.has_index_at(index));
             assert!(!is_used, "catalog_is_consistent: index {index} of table {table} is dropped but still in use");
             if !transaction.is_local(table) {

@@ -93,8 +93,10 @@ async fn payload(
 
     let state = ddl.state()?;
     let stale = std::mem::replace(&mut state.stale, savepoint.stale.clone());
-    let dropped_indexes = &(&stale - &state.stale) - &state.fresh;
-    state.fresh.retain(|(table, index)| *table != table_id || !plan.target.has_index_at(*index));
+    let dropped_indexes =
+        stale.into_iter().filter(|index| !state.stale.contains(index) && !state.fresh.contains(index)).collect();
+    let is_built_by_job = |(table, index): &(u32, u32)| *table == table_id && plan.target.has_index_at(*index);
+    state.fresh = state.fresh.iter().copied().filter(|index| !is_built_by_job(index)).collect();
 
     let handovers = std::mem::take(&mut state.handovers);
     let others = changed.iter().filter(|id| **id != table_id).map(|id| ObjectChange {

@@ -338,7 +338,7 @@ impl Session {
                 return Err(error);
             }
             Err(error) => {
-                self.clear(ddl.fresh);
+                self.clear(ddl.fresh.into_iter().collect());
                 self.settle_temporary(None);
                 return Err(super::conflict::of_whole_transaction(error));
             }
@@ -373,7 +373,7 @@ impl Session {
         handle.transaction.rollback().await;
         super::tracking::attempt_ended(self, &handle.transaction);
         if let Some(ddl) = handle.ddl.take() {
-            self.clear(ddl.fresh);
+            self.clear(ddl.fresh.into_iter().collect());
         }
     }
 
