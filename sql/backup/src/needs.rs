@@ -79,6 +79,11 @@ impl Needs {
         stored_types(table).any(is_text_search)
     }
 
+    /// Whether a routine has a statement whose text is computed, so that it may use any object.
+    pub fn has_dynamic_sql(&self, routine: &RoutineDescriptor) -> bool {
+        self.mentions(routine).is_dynamic
+    }
+
     fn mentions(&self, routine: &RoutineDescriptor) -> Rc<Mentions> {
         let parse = || Rc::new(Mentions::of(routine.language, &routine.body));
         self.parsed.borrow_mut().entry(routine.body.clone()).or_insert_with(parse).clone()
@@ -146,10 +151,16 @@ impl<'a> Search<'a> {
 
     /// Whether values of an operator's or a cast's types can occur. One operand of an operator may be a literal.
     fn has_operands(&self, id: u32) -> bool {
-        let Some(Descriptor::Routine(routine)) = self.directory.revisions(id).first() else { return true };
-        let types = routine.inputs().filter_map(|input| self.directory.provider(input.ty.pg_type().oid()));
-        let are_found = Vec::from_iter(types.map(|id| self.found.contains(&id)));
-        !are_found.contains(&false) || (routine.as_cast().is_none() && are_found.contains(&true))
+        let (types, is_cast) = match self.directory.revisions(id).first() {
+            Some(Descriptor::Routine(routine)) => {
+                (Vec::from_iter(routine.inputs().map(|input| input.ty.pg_type())), false)
+            }
+            Some(Descriptor::Cast(cast)) => (vec![cast.source, cast.target], true),
+            _ => return true,
+        };
+        let providers = types.into_iter().filter_map(|ty| self.directory.provider(ty.oid()));
+        let are_found = Vec::from_iter(providers.map(|id| self.found.contains(&id)));
+        !are_found.contains(&false) || (!is_cast && are_found.contains(&true))
     }
 
     fn object(&mut self, object: &Descriptor) {

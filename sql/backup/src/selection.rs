@@ -56,9 +56,7 @@ impl Selection {
         let temporary =
             all.matching(|one| matches!(one, Descriptor::Schema(schema) if is_temporary_schema(&schema.name)));
         let temporary = all.with_contents(temporary);
-        let dependent = all.matching(|one| {
-            matches!(one, Descriptor::Routine(routine) if routine.row_relations().any(|id| temporary.contains(&id)))
-        });
+        let dependent = all.matching(|one| one.row_relations().any(|id| temporary.contains(&id)));
         all.objects.retain(|id, _| !temporary.contains(id) && !dependent.contains(id));
 
         let targets = match scope.is_cluster() {
@@ -119,12 +117,12 @@ impl Selection {
         let parents = self.named(qualifier);
         self.matching(|one| {
             parent(one).map_or(qualifier.is_empty(), |parent| parents.contains(&parent))
-                && (one.schema_id().is_none() || is_relation(one))
-                && one.securable().is_some_and(|object| is_named(object.name, name))
+                && (matches!(one, Descriptor::Database(_) | Descriptor::Schema(_)) || is_relation(one))
+                && is_named(one.header().name, name)
         })
     }
 
-    /// Adds the schemas of databases, the objects of schemas, and the sequences and descendants of tables.
+    /// Adds the contents of databases and schemas, and the sequences and descendants of tables.
     fn with_contents(&self, mut ids: BTreeSet<u32>) -> BTreeSet<u32> {
         loop {
             let added = self.matching(|one| {
@@ -178,7 +176,7 @@ impl Selection {
     /// Removes the tables that are not targets. A sequence that only a routine's body names stays if it has the schema
     /// and the owner of a target, so that the backup needs no further privilege.
     fn without_other_relations(&self, needed: &BTreeSet<u32>, targets: &BTreeSet<u32>) -> BTreeSet<u32> {
-        let home = |one: &Descriptor| (one.schema_id(), one.securable().map(|object| object.owner));
+        let home = |one: &Descriptor| (one.schema_id(), one.header().owner);
         let homes = BTreeSet::from_iter(self.revisions_of(targets).into_iter().map(home));
 
         let mut kept = self.revisions_of(needed);
@@ -219,7 +217,7 @@ impl Selection {
 }
 
 fn parent(object: &Descriptor) -> Option<u32> {
-    if let Descriptor::Schema(schema) = object { Some(schema.database_id) } else { object.schema_id() }
+    object.header().parent.id()
 }
 
 fn is_relation(object: &Descriptor) -> bool {

@@ -1,7 +1,7 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
 use kv_types::zone::ZoneOptions;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sql_context::names::is_named;
 use sql_types::Type;
 
@@ -10,11 +10,14 @@ use crate::definition::StoredDefinition;
 mod acl;
 mod aggregate;
 mod built_in_acl;
+mod cast;
 mod column;
 mod constraint;
 mod deep_jsonb;
 mod functions;
+mod header;
 mod hierarchy;
+mod ids;
 mod index;
 mod index_method;
 mod index_terms;
@@ -36,12 +39,15 @@ mod trigger;
 mod tuning;
 mod user_type;
 mod view;
+mod visit;
 
 pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, Securable, grant, revoke};
 pub use aggregate::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use built_in_acl::{BuiltIn, BuiltInAcls};
+pub use cast::{CastDescriptor, UserCast};
 pub use column::{ColumnDescriptor, Identity};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use header::{CatalogObject, Header, HeaderMut, Kind, Parent};
 pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
 pub use index_method::IndexMethod;
@@ -60,7 +66,7 @@ pub use role::{
 };
 pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
-    RoutineVolatility, StandardBody, UserCast,
+    RoutineVolatility, StandardBody,
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
@@ -68,9 +74,11 @@ pub use trigger::{Command, ConstraintTrigger, Firing, PolicyDescriptor, RowSecur
 pub use tuning::ColumnTuning;
 pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, RangeDefinition, TypeDefinition, TypeDescriptor};
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
+pub use visit::{IdKind, VisitIds, Visitor};
 
 /// One object of the catalog.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum Descriptor {
     /// A database.
     #[serde(rename = "database")]
@@ -99,6 +107,83 @@ pub enum Descriptor {
     /// An extension.
     #[serde(rename = "extension")]
     Extension(ExtensionDescriptor),
+    /// A cast. It is stored as a routine.
+    #[serde(skip)]
+    Cast(CastDescriptor),
+}
+
+/// The type in one variant of [`Descriptor`].
+pub trait Variant: CatalogObject + 'static {
+    /// The name of the variant.
+    const NAME: &'static str;
+
+    /// The object in a descriptor, if it has this type.
+    fn of(descriptor: &Descriptor) -> Option<&Self>;
+}
+
+/// Connects the variants of [`Descriptor`] to the object model.
+macro_rules! variants {
+    ($($variant:ident($ty:ty)),* $(,)?) => {
+        impl Descriptor {
+            fn object(&self) -> &dyn CatalogObject {
+                match self {
+                    $(Descriptor::$variant(object) => { let object: &$ty = object; object })*
+                }
+            }
+
+            fn object_mut(&mut self) -> &mut dyn CatalogObject {
+                match self {
+                    $(Descriptor::$variant(object) => { let object: &mut $ty = object; object })*
+                }
+            }
+
+            /// Its [`Variant::NAME`].
+            pub(crate) fn variant(&self) -> &'static str {
+                match self {
+                    $(Descriptor::$variant(_) => <$ty>::NAME,)*
+                }
+            }
+        }
+
+        $(impl Variant for $ty {
+            const NAME: &'static str = stringify!($variant);
+
+            fn of(descriptor: &Descriptor) -> Option<&Self> {
+                let Descriptor::$variant(object) = descriptor else { return None };
+                let object: &$ty = object;
+                Some(object)
+            }
+        })*
+    };
+}
+
+variants! {
+    Database(DatabaseDescriptor),
+    Schema(SchemaDescriptor),
+    Table(TableDescriptor),
+    Sequence(SequenceDescriptor),
+    Type(TypeDescriptor),
+    Object(SchemaObject),
+    Role(RoleDescriptor),
+    Routine(RoutineDescriptor),
+    Extension(ExtensionDescriptor),
+    Cast(CastDescriptor),
+}
+
+impl Serialize for Descriptor {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Descriptor::Cast(cast) => Descriptor::serialize(&Descriptor::Routine(cast.encode()), serializer),
+            other => Descriptor::serialize(other, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Descriptor {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let stored = Descriptor::deserialize(deserializer)?;
+        Ok(RoutineDescriptor::of(&stored).and_then(CastDescriptor::decode).map_or(stored, Descriptor::Cast))
+    }
 }
 
 /// A database.
@@ -349,17 +434,7 @@ const FIRST_VIRTUAL_COLUMN_ID: u32 = 1 << 30;
 impl Descriptor {
     /// The object's OID.
     pub fn id(&self) -> u32 {
-        match self {
-            Descriptor::Database(database) => database.id,
-            Descriptor::Schema(schema) => schema.id,
-            Descriptor::Table(table) => table.id,
-            Descriptor::Sequence(sequence) => sequence.id,
-            Descriptor::Type(ty) => ty.id,
-            Descriptor::Object(object) => object.id,
-            Descriptor::Role(role) => role.id,
-            Descriptor::Routine(routine) => routine.id,
-            Descriptor::Extension(extension) => extension.id,
-        }
+        self.header().id
     }
 }
 

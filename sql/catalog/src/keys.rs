@@ -73,7 +73,7 @@ pub fn object_lock_key(id: u32) -> Bytes {
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub enum Namespace {
-    /// Collations and text search objects.
+    /// Collations, text search objects, and the kinds that are not listed here.
     Object = b'c',
     Database = b'd',
     Extension = b'e',

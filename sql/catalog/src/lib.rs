@@ -1,7 +1,7 @@
 //! What tables there are, and how every node agrees on it.
 //!
 //! ```text
-//!   \x03q  d <id>              a descriptor: role, database, schema, table, sequence, type, routine or extension
+//!   \x03q  d <id>              the descriptor of an object
 //!          g <id>              before cluster version 5, serializes the DDL of a database; 0: of databases and roles
 //!          i                   the counter of pg_current_xact_id()
 //!          i c                 the checkpoint of pg_current_snapshot()
@@ -109,6 +109,9 @@ pub use descriptor::{
     Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
 pub use descriptor::{BuiltIn, BuiltInAcls};
+pub use descriptor::{
+    CastDescriptor, CatalogObject, Header, HeaderMut, IdKind, Kind, Parent, Variant, VisitIds, Visitor,
+};
 pub use descriptor::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };

@@ -143,10 +143,7 @@ fn catalog_in_words(catalog: &Catalog, kind: keys::Kind) -> Option<String> {
         keys::Kind::Guard(id) => format!("the definitions in database \"{}\"", catalog.database_by_id(id)?.name),
         keys::Kind::Descriptor(id) => match catalog.descriptor(id) {
             Some(crate::Descriptor::Table(table)) => format!("the definition of relation \"{}\"", table.name),
-            Some(crate::Descriptor::Role(role)) => format!("the definition of role \"{}\"", role.name),
-            Some(other) => {
-                other.securable().map(|object| format!("the definition of {} \"{}\"", object.word, object.name))?
-            }
+            Some(other) => format!("the definition of {}", other.header()),
             None => "a definition in the catalog".to_owned(),
         },
         keys::Kind::Sequence(id) => format!("the counter of sequence \"{}\"", catalog.sequence(id)?.name),

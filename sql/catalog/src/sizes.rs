@@ -52,7 +52,7 @@ impl Sizes {
     /// A role is charged for its own descriptor.
     pub fn insert_descriptor(&mut self, descriptor: &Descriptor) {
         let id = descriptor.id();
-        let owner = descriptor.securable().map_or(id, |object| object.owner);
+        let owner = descriptor.header().owner.unwrap_or(id);
         let size = self.measure(owner, descriptor.schema_id().unwrap_or(id), descriptor);
         self.insert(id, size);
     }

@@ -9,6 +9,7 @@ mod current_access;
 mod dependencies;
 mod derived;
 mod extensions;
+mod headers;
 mod hierarchy;
 mod legacy;
 mod name_rules;
@@ -64,7 +65,7 @@ pub struct Catalog {
     schemas: OrdMap<u32, Arc<SchemaDescriptor>>,
     /// The OIDs of `schemas`, by database and name.
     schema_names: Names<u32>,
-    /// Pairs of a schema and an object in it.
+    /// Pairs of a database or a schema, and an object directly in it.
     contents: OrdSet<(u32, u32)>,
     /// Set in the copy of a historical transaction, whose plans then test policies at the present time too.
     pub rechecks_policies: bool,
@@ -93,6 +94,7 @@ pub struct Catalog {
     /// The OIDs of `routines`, by name.
     routine_names: OrdMap<String, OrdSet<u32>>,
     extensions: OrdMap<u32, Arc<ExtensionDescriptor>>,
+    unindexed: headers::Unindexed,
     /// By schema and name.
     relations: Names<RelationRef>,
     graph: Graph,
@@ -146,13 +148,15 @@ impl Catalog {
             .or_else(|| copy(&self.objects, id, Descriptor::Object))
             .or_else(|| copy(&self.databases, id, Descriptor::Database))
             .or_else(|| copy(&self.roles, id, Descriptor::Role))
+            .or_else(|| self.unindexed.get(id).cloned())
     }
 
-    /// The OIDs of the objects in a schema: tables, sequences, types, routines, then extensions.
-    pub fn contents_of(&self, schema_id: u32) -> impl Iterator<Item = u32> {
-        let mut ids = Vec::from_iter(paired_with(&self.contents, schema_id));
+    /// The OIDs of the objects directly in a schema or a database: tables, sequences, types, routines, extensions, then others.
+    pub fn contents_of(&self, parent_id: u32) -> impl Iterator<Item = u32> {
+        let mut ids = Vec::from_iter(paired_with(&self.contents, parent_id));
         ids.sort_by_cached_key(|id| {
             [
+                self.unindexed.get(*id).is_some(),
                 self.extensions.contains_key(id),
                 self.routines.contains_key(id),
                 self.types.contains_key(id),
@@ -174,6 +178,7 @@ impl Catalog {
             .chain(differing(&self.types, &other.types))
             .chain(differing(&self.routines, &other.routines))
             .chain(differing(&self.extensions, &other.extensions))
+            .chain(self.unindexed.differing(&other.unindexed))
             .collect()
     }
 
@@ -339,7 +344,7 @@ impl Catalog {
     /// Adds or replaces an object.
     pub fn insert(&mut self, descriptor: Descriptor) {
         self.remove(descriptor.id());
-        self.contents.extend(descriptor.schema_id().map(|schema| (schema, descriptor.id())));
+        self.contents.extend(descriptor.header().parent.id().map(|parent| (parent, descriptor.id())));
 
         if !matches!(descriptor, Descriptor::Table(_)) {
             self.sizes.insert_descriptor(&descriptor);
@@ -372,6 +377,7 @@ impl Catalog {
                 self.extensions.insert(extension.id, Arc::new(extension));
             }
             Descriptor::Table(table) => self.insert_table(Arc::new(Table::new(*table))),
+            other => self.unindexed.insert(other),
         }
     }
 
@@ -423,27 +429,26 @@ impl Catalog {
     /// Removes an object; that there was none is no error.
     pub fn remove(&mut self, id: u32) {
         self.derived = derived::Derived::default();
+        if let Some(parent) = self.header(id).and_then(|object| object.parent.id()) {
+            self.contents.remove(&(parent, id));
+        }
         self.graph.remove(id);
         self.sizes.remove(id);
         self.legacy.remove(&id);
         self.databases.remove(&id);
         self.roles.remove(&id);
+        self.objects.remove(&id);
+        self.extensions.remove(&id);
+        self.unindexed.remove(id);
         self.remove_routine(id);
         self.remove_type(id);
 
-        if let Some(object) = self.objects.remove(&id) {
-            self.contents.remove(&(object.schema_id, id));
-        }
         if let Some(schema) = self.schemas.remove(&id) {
             self.schema_names.remove(schema.database_id, &schema.name, id);
-        }
-        if let Some(extension) = self.extensions.remove(&id) {
-            self.contents.remove(&(extension.schema_id, id));
         }
         if let Some(table) = self.tables.remove(&id) {
             self.remove_row_type(id);
             relation_names(&table).for_each(|(name, relation)| self.relations.remove(table.schema_id, name, relation));
-            self.contents.remove(&(table.schema_id, id));
             self.function_indexed.remove(&id);
             self.reserved.remove(&id);
             table.parents.iter().for_each(|parent| _ = self.inheritance.remove(&(*parent, id)));
@@ -451,7 +456,6 @@ impl Catalog {
         }
         if let Some(sequence) = self.sequences.remove(&id) {
             self.relations.remove(sequence.schema_id, &sequence.name, RelationRef::Sequence(id));
-            self.contents.remove(&(sequence.schema_id, id));
             if let Some((table, _)) = sequence.owned_by {
                 self.sequence_owners.remove(&(table, id));
             }

@@ -369,12 +369,12 @@ impl CatalogWriter {
         }
 
         // A node that does not find a new relation, type or schema looks for a newer catalog by itself.
-        let is_awaited = update.objects.iter().any(|(id, new)| {
-            matches!(
-                new,
-                Some(Descriptor::Role(_) | Descriptor::Routine(_) | Descriptor::Extension(_) | Descriptor::Object(_))
-            ) || newest.descriptor(*id).is_some()
-        });
+        let is_found_by_name = |object: &Descriptor| {
+            use Descriptor::{Database, Schema, Sequence, Table, Type};
+            matches!(object, Database(_) | Schema(_) | Sequence(_) | Table(_) | Type(_))
+        };
+        let is_awaited =
+            update.objects.iter().any(|(id, new)| !new.iter().all(is_found_by_name) || newest.header(*id).is_some());
 
         let news = manager.commit_version(transaction, &newest, update).await?;
         locks.forget();

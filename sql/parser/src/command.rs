@@ -5,7 +5,7 @@ use sqlparser::ast;
 use crate::dml::{Body, Command};
 use crate::{
     AccessStatement, BackupAction, ChannelStatement, ConnectionAction, CursorStatement, GrantClauses, JobAction,
-    NamedPart, ObjectClass, ObjectStatement, RoutineStatement, ScheduleStatement, SchemaObjectStatement,
+    NamedPart, ObjectClass, ObjectStatement, ObjectTarget, RoutineStatement, ScheduleStatement, SchemaObjectStatement,
     SessionsStatement, StatementKind, StatisticsStatement, TableStatement, TwoPhaseAction, TypeStatement,
 };
 
@@ -130,8 +130,6 @@ fn of_type(statement: &TypeStatement) -> &'static str {
         TypeStatement::CreateDomain { .. } => "CREATE DOMAIN",
         TypeStatement::Alter { is_domain: true, .. } => "ALTER DOMAIN",
         TypeStatement::Alter { .. } => "ALTER TYPE",
-        TypeStatement::Drop { is_domain: true, .. } => "DROP DOMAIN",
-        TypeStatement::Drop { .. } => "DROP TYPE",
     }
 }
 
@@ -139,16 +137,15 @@ fn of_object(statement: &ObjectStatement) -> String {
     let kind_of = |part: &NamedPart| if part.is_trigger { "TRIGGER" } else { "POLICY" };
     let name = match statement {
         ObjectStatement::Routine(statement) => return of_routine(statement),
-        ObjectStatement::SetOwner { kind, .. } | ObjectStatement::Rename { kind, .. } => {
-            return format!("ALTER {kind}");
+        ObjectStatement::Alter { target, .. } => return format!("ALTER {}", target.keywords()),
+        ObjectStatement::Drop { targets, .. } => {
+            return format!("DROP {}", targets.first().map(ObjectTarget::keywords).unwrap_or_default());
         }
-        ObjectStatement::DropPart { part, .. } => return format!("DROP {}", kind_of(part)),
         ObjectStatement::RenamePart { part, .. } => return format!("ALTER {}", kind_of(part)),
         ObjectStatement::SchemaObject(class, statement) => {
             let verb = match statement {
                 SchemaObjectStatement::Create { .. } => "CREATE",
                 SchemaObjectStatement::Alter { .. } => "ALTER",
-                SchemaObjectStatement::Drop { .. } => "DROP",
             };
             return format!("{verb} {}", class.name().to_uppercase());
         }
@@ -172,20 +169,16 @@ fn of_routine(statement: &RoutineStatement) -> String {
     let with_class = |verb: &str, class: ObjectClass| format!("{verb} {class:?}").to_uppercase();
     let name = match statement {
         RoutineStatement::Alter { routine, .. } => return with_class("ALTER", routine.class),
-        RoutineStatement::Drop { routines, .. } => {
-            return with_class("DROP", routines.first().map_or(ObjectClass::Routine, |routine| routine.class));
-        }
         RoutineStatement::Create(routine) if routine.is_procedure => "CREATE PROCEDURE",
         RoutineStatement::Create(_) => "CREATE FUNCTION",
         RoutineStatement::CreateAggregate { .. } => "CREATE AGGREGATE",
         RoutineStatement::CreateOperator { .. } => "CREATE OPERATOR",
         RoutineStatement::AlterOperator { .. } => "ALTER OPERATOR",
         RoutineStatement::CreateCast { .. } => "CREATE CAST",
-        RoutineStatement::DropCast { .. } => "DROP CAST",
+
         RoutineStatement::CreateTrigger(_) => "CREATE TRIGGER",
         RoutineStatement::CreateExtension { .. } => "CREATE EXTENSION",
-        RoutineStatement::MoveExtension { .. } | RoutineStatement::UpdateExtension { .. } => "ALTER EXTENSION",
-        RoutineStatement::DropExtensions { .. } => "DROP EXTENSION",
+        RoutineStatement::UpdateExtension { .. } => "ALTER EXTENSION",
     };
     name.to_owned()
 }

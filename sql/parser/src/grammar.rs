@@ -10,11 +10,12 @@
 
 mod access;
 mod aggregate;
+mod any_object;
 mod backup;
 mod call;
 mod cast;
 mod cluster;
-mod comment;
+
 mod connection;
 mod constraint;
 mod copy;

@@ -80,7 +80,8 @@ pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
 pub use lexer::TokenCount;
 pub use object_statement::{
-    CommentTarget, IdentityChange, NamedPart, ObjectStatement, SequenceChange, SequenceClauses, StatisticsStatement,
+    HeaderChange, IdentityChange, NamedPart, ObjectStatement, ObjectTarget, SequenceChange, SequenceClauses,
+    StatisticsStatement,
 };
 pub use parse::{
     parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
@@ -92,8 +93,8 @@ pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{Attribute, AttributeValue};
 pub use routine_statement::{
-    NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement,
-    SettingChange, TypeSyntax,
+    NewRoutine, NewTrigger, ObjectClass, ParameterSyntax, RoutineName, RoutineOption, RoutineStatement, SettingChange,
+    TypeSyntax,
 };
 pub use schedule_statement::{CreateSchedule, ScheduleStatement};
 pub use schema_object_statement::{MappingChange, ObjectChange, ObjectOption, SchemaObjectStatement};

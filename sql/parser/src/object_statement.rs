@@ -13,7 +13,11 @@ use crate::schema_object_statement::SchemaObjectStatement;
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum ObjectStatement {
     /// `COMMENT ON target IS {'text' | NULL}`.
-    Comment { target: CommentTarget, text: Option<String> },
+    Comment { target: ObjectTarget, text: Option<String> },
+    /// `ALTER target change`, except of relations, their parts and roles.
+    Alter { target: ObjectTarget, change: HeaderChange },
+    /// `DROP [IF EXISTS] target, … [CASCADE]`, except of relations, schemas, statistics objects, databases and roles.
+    Drop { targets: Vec<ObjectTarget>, if_exists: bool, cascade: bool },
     /// `ALTER SEQUENCE [IF EXISTS] name change`.
     AlterSequence { if_exists: bool, name: ObjectName, change: SequenceChange },
     /// `CREATE DATABASE [IF NOT EXISTS] name option = value …`, without the options that are DEFAULT.
@@ -24,10 +28,7 @@ pub enum ObjectStatement {
     AlterDatabase { name: Ident, options: Vec<(String, Option<String>)> },
     /// `DROP DATABASE [IF EXISTS] name [WITH (FORCE)]`.
     DropDatabase { name: Ident, if_exists: bool, force: bool },
-    /// `ALTER {SCHEMA | DATABASE} name OWNER TO owner`.
-    SetOwner { kind: ObjectType, name: Ident, owner: Owner },
-    /// `ALTER {SCHEMA | DATABASE} name RENAME TO new`.
-    Rename { kind: ObjectType, name: Ident, new: Ident },
+
     /// `ALTER INDEX [IF EXISTS] name RENAME TO new`.
     RenameIndex { if_exists: bool, name: ObjectName, new: Ident },
     /// `ALTER INDEX name ATTACH PARTITION partition`.
@@ -42,8 +43,7 @@ pub enum ObjectStatement {
     Routine(RoutineStatement),
     /// About statistics objects.
     Statistics(StatisticsStatement),
-    /// `DROP {TRIGGER | POLICY} [IF EXISTS] name ON table`.
-    DropPart { part: NamedPart, if_exists: bool },
+
     /// `ALTER {TRIGGER | POLICY} name ON table RENAME TO name`.
     RenamePart { part: NamedPart, name: Ident },
 }
@@ -73,35 +73,58 @@ pub struct NamedPart {
     pub table: ObjectName,
 }
 
-/// What a comment is on.
+/// An action of ALTER that does not depend on the kind of object.
 #[derive(Clone, Debug)]
-pub enum CommentTarget {
+pub enum HeaderChange {
+    /// `RENAME TO name`.
+    Rename(Ident),
+    /// `OWNER TO role`.
+    SetOwner(Owner),
+    /// `SET SCHEMA name`.
+    SetSchema(Ident),
+}
+
+/// An existing object, as a statement names it.
+#[derive(Clone, Debug)]
+pub enum ObjectTarget {
     /// A table, a view, a materialized view, an index or a sequence.
     Relation(ObjectType, ObjectName),
     /// A column, behind the name of its table.
     Column(ObjectName),
     /// A constraint, and its table.
     Constraint(Ident, ObjectName),
-    /// A type, and whether it has to be a domain.
-    Type(ObjectName, bool),
-    /// A collation or a text search object.
-    SchemaObject(ObjectClass, ObjectName),
-    /// A schema.
-    Schema(Ident),
-    /// A database.
-    Database(Ident),
+    /// An object that a name alone identifies, after the keywords of its kind in lower case.
+    Named(&'static str, ObjectName),
     /// A role.
     Role(Ident),
     /// A function or a procedure.
     Routine(RoutineName),
     /// The cast from one type to another.
     Cast([crate::TypeSyntax; 2]),
-    /// An extension.
-    Extension(Ident),
+
     /// A trigger or a policy.
     Part(NamedPart),
     /// A statistics object.
     Statistics(ObjectName),
+}
+
+impl ObjectTarget {
+    /// The keywords of its kind, as in command tags.
+    pub fn keywords(&self) -> String {
+        let words = match self {
+            ObjectTarget::Relation(kind, _) => return kind.to_string(),
+            ObjectTarget::Routine(routine) => return format!("{:?}", routine.class).to_uppercase(),
+            ObjectTarget::Named(words, _) => words,
+            ObjectTarget::Column(_) => "column",
+            ObjectTarget::Constraint(..) => "constraint",
+            ObjectTarget::Role(_) => "role",
+            ObjectTarget::Cast(_) => "cast",
+            ObjectTarget::Part(part) if part.is_trigger => "trigger",
+            ObjectTarget::Part(_) => "policy",
+            ObjectTarget::Statistics(_) => "statistics",
+        };
+        words.to_uppercase()
+    }
 }
 
 /// What ALTER SEQUENCE does.

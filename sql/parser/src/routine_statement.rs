@@ -1,6 +1,6 @@
 //! The statements about functions, procedures, triggers and extensions.
 
-use sqlparser::ast::{ConstraintCharacteristics, DataType, Expr, Ident, ObjectName, Owner};
+use sqlparser::ast::{ConstraintCharacteristics, DataType, Expr, Ident, ObjectName};
 
 /// One of them.
 #[derive(Clone, Debug)]
@@ -19,24 +19,18 @@ pub enum RoutineStatement {
     CreateOperator { name: ObjectName, attributes: Vec<Attribute> },
     /// `CREATE CAST (source AS target) WITH {FUNCTION function | INOUT} [AS {ASSIGNMENT | IMPLICIT}]`.
     CreateCast { types: [TypeSyntax; 2], function: Option<RoutineName>, context: Option<&'static str> },
-    /// `DROP CAST [IF EXISTS] (source AS target)`.
-    DropCast { types: [TypeSyntax; 2], if_exists: bool },
+
     /// `ALTER OPERATOR operator SET (attributes)`.
     AlterOperator { operator: RoutineName, attributes: Vec<Attribute> },
-    /// `ALTER FUNCTION routine change`.
-    Alter { routine: RoutineName, change: RoutineChange },
-    /// `DROP FUNCTION [IF EXISTS] routine, … [CASCADE]`.
-    Drop { routines: Vec<RoutineName>, if_exists: bool, cascade: bool },
+    /// `ALTER FUNCTION routine option …`.
+    Alter { routine: RoutineName, options: Vec<RoutineOption> },
     /// CREATE TRIGGER.
     CreateTrigger(NewTrigger),
     /// `CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA schema] [VERSION version] [CASCADE]`.
     CreateExtension { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String>, cascade: bool },
-    /// `ALTER EXTENSION name SET SCHEMA schema`.
-    MoveExtension { name: Ident, schema: Ident },
+
     /// `ALTER EXTENSION name UPDATE [TO version]`.
     UpdateExtension { name: Ident, version: Option<String> },
-    /// `DROP EXTENSION [IF EXISTS] name, … [CASCADE]`.
-    DropExtensions { names: Vec<Ident>, if_exists: bool, cascade: bool },
 }
 
 /// `CREATE [OR REPLACE] {FUNCTION | PROCEDURE} name (parameters) [RETURNS [SETOF] result] options`.
@@ -122,19 +116,6 @@ pub enum RoutineOption {
     Rows(String),
     /// SET or RESET.
     Setting(SettingChange),
-}
-
-/// What ALTER FUNCTION does.
-#[derive(Clone, Debug)]
-pub enum RoutineChange {
-    /// It says something else of it.
-    Options(Vec<RoutineOption>),
-    /// `RENAME TO name`.
-    Rename(Ident),
-    /// `OWNER TO role`.
-    SetOwner(Owner),
-    /// `SET SCHEMA schema`.
-    SetSchema(Ident),
 }
 
 /// A routine that is there: `name [(parameters)]`.

@@ -1,6 +1,6 @@
 //! Statements about collations, text search configurations and text search dictionaries.
 
-use sqlparser::ast::{Ident, ObjectName, Owner};
+use sqlparser::ast::ObjectName;
 
 /// One of them, without the class of its object.
 #[derive(Clone, Debug)]
@@ -10,8 +10,6 @@ pub enum SchemaObjectStatement {
     Create { if_not_exists: bool, name: ObjectName, options: Vec<ObjectOption> },
     /// `ALTER class name change`.
     Alter { name: ObjectName, change: ObjectChange },
-    /// `DROP class [IF EXISTS] name, … [CASCADE]`.
-    Drop { if_exists: bool, names: Vec<ObjectName>, cascade: bool },
 }
 
 /// `name [= value]`. The value has several parts if it is a qualified name, and none if it is omitted.
@@ -20,12 +18,6 @@ pub type ObjectOption = (String, Vec<String>);
 /// The action of an ALTER statement.
 #[derive(Clone, Debug)]
 pub enum ObjectChange {
-    /// `RENAME TO name`.
-    Rename(Ident),
-    /// `OWNER TO role`.
-    SetOwner(Owner),
-    /// `SET SCHEMA name`.
-    SetSchema(Ident),
     /// `REFRESH VERSION` of a collation.
     RefreshVersion,
     /// `(option, …)` of a dictionary.

@@ -1,10 +1,10 @@
 //! The statements about types and domains, of which sqlparser knows only some forms.
 
-use sqlparser::ast::{DataType, Expr, Ident, ObjectName, Owner};
+use sqlparser::ast::{DataType, Expr, Ident, ObjectName};
 
 use crate::ddl::{ColumnDef, ColumnOption, ColumnOptionDef};
 
-/// CREATE, ALTER or DROP of a type or a domain.
+/// CREATE or ALTER of a type or a domain.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum TypeStatement {
@@ -18,20 +18,12 @@ pub enum TypeStatement {
     CreateDomain { name: ObjectName, over: DataType, options: Vec<ColumnOptionDef> },
     /// `ALTER {TYPE | DOMAIN} name change`.
     Alter { is_domain: bool, name: ObjectName, change: TypeChange },
-    /// `DROP {TYPE | DOMAIN} [IF EXISTS] names [CASCADE | RESTRICT]`.
-    Drop { is_domain: bool, if_exists: bool, names: Vec<ObjectName>, cascade: bool },
 }
 
 /// What ALTER does to a type or a domain.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum TypeChange {
-    /// `RENAME TO name`.
-    Rename(Ident),
-    /// `SET SCHEMA name`.
-    SetSchema(Ident),
-    /// `OWNER TO role`.
-    SetOwner(Owner),
     /// `ADD VALUE [IF NOT EXISTS] label [{BEFORE | AFTER} neighbor]`.
     AddValue { if_not_exists: bool, label: String, is_before: bool, neighbor: Option<String> },
     /// `RENAME VALUE old TO new`.

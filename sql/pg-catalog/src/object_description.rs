@@ -6,7 +6,7 @@ use sql_catalog::definition::FieldOwner;
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::Relation;
-use sql_catalog::{Table, TypeDescriptor};
+use sql_catalog::{CastDescriptor, Table, TypeDescriptor};
 
 /// An object's kind and name, such as `column a of table t`. `None` if it does not exist.
 pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<String> {
@@ -16,7 +16,7 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
         table_part(context, table, object.part)
     } else if let Some(ty) = catalog.type_by_id(id) {
         type_part(context, ty, object.part)
-    } else if let Some(cast) = catalog.routine(id).and_then(|routine| routine.as_cast()) {
+    } else if let Some(cast) = catalog.get::<CastDescriptor>(id) {
         Some(format!("cast from {} to {}", context.type_name(cast.source, -1), context.type_name(cast.target, -1)))
     } else if let Some(routine) = catalog.routine(id) {
         let kind = if routine.operator.is_some() { "operator" } else { "function" };
@@ -24,7 +24,9 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
     } else if let Some(sequence) = catalog.sequence(id) {
         Some(format!("sequence {}", context.display_name(&Relation::Sequence(sequence.clone()))))
     } else {
-        catalog.descriptor(id)?.securable().map(|object| format!("{} {}", object.word, object.name))
+        let object = catalog.header(id)?;
+        let name = catalog.object(id).filter(|_| object.kind.word != "extension").and_then(|_| context.object_name(id));
+        Some(format!("{} {}", object.kind.word, name.as_deref().unwrap_or(object.name)))
     }
 }
 

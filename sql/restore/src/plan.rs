@@ -32,7 +32,7 @@ use self::draft::Draft;
 use self::extras::{Extra, Extras};
 use self::links::Links;
 use self::staleness::Staleness;
-use crate::ids::{IdMap, defined_ids};
+use crate::ids::IdMap;
 use crate::request::{REHEARSAL, RestoreRequest, SCHEMA_ONLY, Selection};
 
 /// The result of a restore, apart from the rows.
@@ -272,14 +272,14 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
 fn replaceable_ids(source: &Catalog, selection: &Selection) -> Vec<u32> {
     let mut objects = draft::selected_objects(source, selection);
     let mut relations = BTreeSet::new();
-    for database in BTreeSet::from_iter(objects.iter().filter_map(|id| draft::database_of(source, *id))) {
+    for database in BTreeSet::from_iter(objects.iter().filter_map(|id| source.database_of(*id))) {
         objects.extend(draft::contents_of(source, database).filter(|id| !draft::is_relation(source, *id)));
         relations.extend(draft::contents_of(source, database).filter(|id| draft::is_without_rows(source, *id)));
     }
 
     // Views and sequences outside the selection come last, because nodes of version 5 number only the rest.
     let defined = |ids: &BTreeSet<u32>| {
-        BTreeSet::from_iter(ids.iter().filter_map(|id| source.descriptor(*id)).flat_map(|object| defined_ids(&object)))
+        BTreeSet::from_iter(ids.iter().filter_map(|id| source.descriptor(*id)).flat_map(|object| object.defined_ids()))
     };
     defined(&objects).into_iter().chain(defined(&(&relations - &objects))).collect()
 }
@@ -290,7 +290,7 @@ fn assign_ids(draft: &mut Draft<'_>, first_id: u32) {
     let fresh = BTreeMap::from_iter(replaceable_ids(draft.source, selection).into_iter().zip(first_id + 1..));
 
     for object in draft.objects.values() {
-        for id in defined_ids(object) {
+        for id in object.defined_ids() {
             let is_replacement = *selection == Selection::Cluster && draft.ids.objects.contains_key(&id);
             if !is_replacement {
                 draft.ids.objects.insert(id, fresh[&id]);
@@ -310,6 +310,7 @@ fn creation_order(object: &Descriptor) -> u8 {
         Descriptor::Extension(_) | Descriptor::Object(_) | Descriptor::Type(_) | Descriptor::Routine(_) => 3,
         Descriptor::Table(_) => 4,
         Descriptor::Sequence(_) => 5,
+        _ => 6,
     }
 }
 

@@ -8,7 +8,6 @@ use sql_backup::{Chain, Node, Snapshot};
 use sql_catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_ID, RoleDescriptor, SUPERUSER_OID};
 use sql_error::SqlError;
 
-use crate::ids::defined_ids;
 use crate::plan::{Plan, placement};
 use crate::request::{self, Connections, RestoreRequest, Selection};
 use crate::surroundings;
@@ -40,7 +39,7 @@ pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<
                 .descriptors
                 .iter()
                 .chain(&snapshot.neighbors)
-                .flat_map(defined_ids)
+                .flat_map(Descriptor::defined_ids)
                 .fold(FIRST_USER_ID, u32::max)
                 .saturating_add(1);
             let zones = Vec::from_iter(snapshot.zones.iter().map(|(_, zone)| zone));

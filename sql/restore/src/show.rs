@@ -1,7 +1,7 @@
 //! The rows of SHOW BACKUP.
 
 use sql_backup::{Chain, Manifest};
-use sql_catalog::{Catalog, Descriptor};
+use sql_catalog::{Catalog, Descriptor, Header};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
@@ -38,12 +38,12 @@ pub fn describe_backup(chain: &Chain) -> Result<Vec<Row>, SqlError> {
 }
 
 fn row(layer: &Manifest, catalog: &Catalog, object: &Descriptor) -> Option<Row> {
-    let (name, kind) = match object {
-        Descriptor::Role(role) if layer.scope.is_cluster() => (role.name.as_str(), "role"),
-        _ => object.securable().map(|object| (object.name, object.word))?,
-    };
-    let schema = catalog.schema_by_id(object.schema_id().unwrap_or(object.id()));
-    let database = schema.and_then(|schema| catalog.database_by_id(schema.database_id));
+    let Header { name, kind, .. } = object.header();
+    if matches!(object, Descriptor::Role(_)) && !layer.scope.is_cluster() {
+        return None;
+    }
+    let schema = object.schema_id().and_then(|id| catalog.schema_by_id(id));
+    let database = catalog.database_of(object.id()).and_then(|id| catalog.database_by_id(id));
 
     let spans = &layer.spans[layer.spans.partition_point(|span| span.table_id < object.id())..];
     let spans = &spans[..spans.partition_point(|span| span.table_id == object.id())];
@@ -55,9 +55,9 @@ fn row(layer: &Manifest, catalog: &Catalog, object: &Descriptor) -> Option<Row> 
     let time = |timestamp: Timestamp| Datum::TimestampTz((timestamp.wall_ns / 1_000).cast_signed());
     Some(vec![
         database.map_or(Datum::Null, |database| text(&database.name)),
-        object.schema_id().and(schema).map_or(Datum::Null, |schema| text(&schema.name)),
+        schema.map_or(Datum::Null, |schema| text(&schema.name)),
         text(name),
-        text(kind),
+        text(kind.word),
         text(if layer.parent.is_some() { "incremental" } else { "full" }),
         layer.parent.as_ref().map_or(Datum::Null, |_| time(layer.start)),
         time(layer.end),

@@ -15,7 +15,6 @@ use sql_execute::codec::decode_row;
 use sql_pg_catalog::partition_bound;
 use sql_types::{Datum, PgType};
 
-use crate::ids::defined_ids;
 use crate::large_values::BackedUpValues;
 use crate::plan::Plan;
 use crate::request::{Connections, RestoreRequest, SCHEMA_ONLY, SKIP_SEQUENCES, Selection};
@@ -100,7 +99,7 @@ async fn named_objects(
 }
 
 fn known_ids(snapshot: &Snapshot) -> BTreeSet<u32> {
-    snapshot.descriptors.iter().chain(&snapshot.neighbors).flat_map(defined_ids).collect()
+    snapshot.descriptors.iter().chain(&snapshot.neighbors).flat_map(Descriptor::defined_ids).collect()
 }
 
 fn visit_aliases(value: &Datum, ty: PgType, visit: &mut dyn FnMut(PgType, u32)) {

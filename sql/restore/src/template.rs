@@ -8,7 +8,7 @@ use sql_error::SqlError;
 use sql_schema::IdTranslation;
 use sql_types::{Datum, PgType};
 
-use crate::ids::{IdMap, defined_ids};
+use crate::ids::IdMap;
 
 /// Allocates the OIDs for copying a database's objects into `new_database`. Roles keep theirs.
 pub async fn translate_ids(
@@ -18,8 +18,8 @@ pub async fn translate_ids(
     objects: &[Descriptor],
     new_database: u32,
 ) -> Result<Box<dyn IdTranslation>, SqlError> {
-    let mut old = BTreeSet::from_iter(objects.iter().flat_map(defined_ids));
-    old.extend(defined_ids(&Descriptor::Database(database.clone())));
+    let mut old = BTreeSet::from_iter(objects.iter().flat_map(Descriptor::defined_ids));
+    old.extend(Descriptor::Database(database.clone()).defined_ids());
     let unused = manager.allocate_ids(old.len() as u32 + 1).await?;
 
     // New OIDs keep the order of the old ones, so those of a type stay consecutive.

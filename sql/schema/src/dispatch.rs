@@ -18,30 +18,29 @@ use crate::access::membership::grant_roles;
 use crate::access::policy::put_policy;
 use crate::access::role::{alter_role, configure, configure_all_roles, create_role, drop_roles, rename_role};
 use crate::access::schema_usage::require_schema_usage;
-use crate::comment::comment;
+
+use crate::any_object::{alter_object, comment, drop_any_objects};
 use crate::context::{CommandTag, Ddl, done};
-use crate::databases::database::{alter_database, create_database, drop_database, rename_database, set_database_owner};
+use crate::databases::database::{alter_database, create_database, drop_database};
 use crate::descriptors::migration::Overlay;
 use crate::indexes::drop_index::drop_indexes;
 use crate::indexes::reindex;
 use crate::objects::drop::drop_named;
-use crate::objects::extension::{
-    create_extension, drop_extensions, move_extension, script_search_path, uncommitted_objects, update_extension,
-};
+use crate::objects::extension::{create_extension, script_search_path, uncommitted_objects, update_extension};
 use crate::objects::ownership::{drop_owned, reassign_owned};
-use crate::objects::schema::{create_schema, rename_schema, set_schema_owner, turn_of};
+use crate::objects::schema::{create_schema, turn_of};
 use crate::placement::region::database::alter_regions;
 use crate::routines::aggregate::create_aggregate;
-use crate::routines::cast::{create_cast, drop_cast};
+use crate::routines::cast::create_cast;
 use crate::routines::operator::{alter_operator, create_operator};
-use crate::routines::routine::{alter_routine, create_routine, drop_routines};
+use crate::routines::routine::{alter_routine, create_routine};
 use crate::tables::alter::alter_table;
 use crate::tables::create::{create_table, create_table_as};
 use crate::tables::index::{create_index, rename_index};
 use crate::tables::partition_parts::{self, attach_index};
 use crate::tables::sequence::{alter_sequence, create_sequence};
 use crate::tables::statistics::run_statistics_statement;
-use crate::tables::trigger::{create_trigger, drop_named_part, rename_part};
+use crate::tables::trigger::{create_trigger, rename_part};
 use crate::tables::truncate::truncate;
 use crate::tables::view::{create_materialized_view, create_view, refresh, refresh_concurrently};
 use crate::types::reshape;
@@ -184,7 +183,11 @@ async fn run_object_statement(
     about: &ObjectStatement,
 ) -> Result<CommandTag, SqlError> {
     match about {
-        ObjectStatement::Comment { target, text } => comment(ddl, target, text.clone()).await,
+        ObjectStatement::Comment { target, text } => Box::pin(comment(ddl, target, text.clone())).await,
+        ObjectStatement::Alter { target, change } => Box::pin(alter_object(ddl, target, change)).await,
+        ObjectStatement::Drop { targets, if_exists, cascade } => {
+            Box::pin(drop_any_objects(ddl, targets, *if_exists, *cascade)).await
+        }
         ObjectStatement::AlterSequence { if_exists, name, change } => {
             alter_sequence(ddl, name, *if_exists, change).await
         }
@@ -198,14 +201,6 @@ async fn run_object_statement(
         ObjectStatement::DropDatabase { name, if_exists, force } => {
             drop_database(ddl, &normalize(name), *if_exists, *force).await
         }
-        ObjectStatement::SetOwner { kind: ast::ObjectType::Schema, name, owner } => {
-            set_schema_owner(ddl, name, owner).await
-        }
-        ObjectStatement::SetOwner { name, owner, .. } => set_database_owner(ddl, name, owner).await,
-        ObjectStatement::Rename { kind: ast::ObjectType::Schema, name, new } => {
-            Box::pin(rename_schema(ddl, name, normalize(new))).await
-        }
-        ObjectStatement::Rename { name, new, .. } => rename_database(ddl, name, normalize(new)).await,
         ObjectStatement::AttachIndex { name, partition } => Box::pin(attach_index(ddl, name, partition)).await,
         ObjectStatement::RenameIndex { if_exists, name, new } => {
             rename_index(ddl, name, *if_exists, normalize(new)).await
@@ -221,7 +216,6 @@ async fn run_object_statement(
         ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, about)).await,
         ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, about)).await,
         ObjectStatement::Statistics(about) => Box::pin(run_statistics_statement(ddl, about)).await,
-        ObjectStatement::DropPart { part, if_exists } => drop_named_part(ddl, part, *if_exists).await,
         ObjectStatement::RenamePart { part, name } => rename_part(ddl, part, normalize(name)).await,
     }
 }
@@ -266,14 +260,10 @@ async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> R
         RoutineStatement::CreateCast { types, function, context } => {
             Box::pin(create_cast(ddl, types, function.as_ref(), *context)).await
         }
-        RoutineStatement::DropCast { types, if_exists } => Box::pin(drop_cast(ddl, types, *if_exists)).await,
         RoutineStatement::AlterOperator { operator, attributes } => {
             Box::pin(alter_operator(ddl, operator, attributes)).await
         }
-        RoutineStatement::Alter { routine, change } => alter_routine(ddl, routine, change).await,
-        RoutineStatement::Drop { routines, if_exists, cascade } => {
-            drop_routines(ddl, routines, *if_exists, *cascade).await
-        }
+        RoutineStatement::Alter { routine, options } => alter_routine(ddl, routine, options).await,
         RoutineStatement::CreateTrigger(new) => create_trigger(ddl, new).await,
         RoutineStatement::CreateExtension { name, if_not_exists, schema, version, cascade } => {
             let created =
@@ -283,10 +273,6 @@ async fn run_routine_statement(ddl: &mut Ddl<'_>, about: &RoutineStatement) -> R
             }
             done("CREATE EXTENSION")
         }
-        RoutineStatement::MoveExtension { name, schema } => move_extension(ddl, name, schema).await,
         RoutineStatement::UpdateExtension { name, version } => update_extension(ddl, name, version.as_deref()).await,
-        RoutineStatement::DropExtensions { names, if_exists, cascade } => {
-            drop_extensions(ddl, names, *if_exists, *cascade).await
-        }
     }
 }

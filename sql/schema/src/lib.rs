@@ -12,9 +12,10 @@
 //! Knows nothing of connections, nor of how nodes agree on the catalog: see [`sql_catalog`].
 
 mod access;
+mod any_object;
 mod change;
 pub mod cluster;
-mod comment;
+
 mod context;
 mod databases;
 mod definitions;

@@ -34,7 +34,7 @@ impl Directory {
         match &object {
             Descriptor::Database(database) => self.settings.extend(database.settings.iter().cloned()),
             Descriptor::Type(_) => self.providers.extend((1..TypeDescriptor::OIDS).map(|offset| (id + offset, id))),
-            Descriptor::Routine(routine) if routine.as_cast().is_some() => self.casts.push(id),
+            Descriptor::Cast(_) => self.casts.push(id),
             Descriptor::Object(object) if object.class() != ObjectClass::Collation => self.text_search.push(id),
             Descriptor::Extension(installed) => {
                 let classes = OperatorClass::all().filter(|class| class.extension == Some(installed.name.as_str()));
@@ -63,7 +63,7 @@ impl Directory {
     }
 
     pub fn schema_names(&self, schema_id: u32) -> impl Iterator<Item = &str> {
-        self.revisions(schema_id).iter().filter_map(|schema| Some(schema.securable()?.name))
+        self.revisions(schema_id).iter().map(|schema| schema.header().name)
     }
 
     /// All objects that a name may mean. A caller can have any search path, so a name that `path` does not explain is
@@ -96,7 +96,7 @@ fn names_of(object: &Descriptor) -> Vec<(Kind, &str)> {
         Descriptor::Extension(installed) => {
             return Extension::named(&installed.name).map(member_names).unwrap_or_default();
         }
-        Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => return Vec::new(),
+        _ => return Vec::new(),
     };
     kinds.into_iter().map(|kind| (kind, name.as_str())).collect()
 }

@@ -44,6 +44,8 @@ pub(super) struct Mentions {
     pub names: BTreeSet<Mention>,
     /// Whether a text search configuration or dictionary is chosen at run time.
     pub computes_configuration: bool,
+    /// Whether it has an EXECUTE.
+    pub is_dynamic: bool,
 }
 
 impl Mention {
@@ -101,6 +103,8 @@ impl Mentions {
                 is_dynamic |= matches!(source, Source::Execute(..));
             }
         }
+
+        self.is_dynamic = is_dynamic;
 
         // The text may pass through a variable, so any expression can be it.
         for text in statements.iter().filter(|_| is_dynamic).filter_map(sql_bind::only_expression) {

@@ -89,11 +89,11 @@ pub(super) fn resolves_alike(context: FunctionContext<'_>, column: &ColumnDescri
         None => !is_new(&caller) && catalog.routine(callee).is_some_and(|own| may_take_call(caller, own, yields)),
     };
     let occurs = |ty: PgType| ty.user_oid().is_none_or(|id| in_index.types.contains(&id));
-    let mut casts = in_session.functions.values().filter_map(|routine| routine.as_cast());
+    let mut casts = in_session.casts.keys().filter_map(|id| catalog.get::<sql_catalog::CastDescriptor>(*id));
 
     in_index.calls.keys().all(|call| in_session.calls.contains_key(call))
         && !in_session.calls.iter().any(differs)
-        && !casts.any(|cast| is_new(&cast.id) && occurs(cast.source) && occurs(cast.target))
+        && !casts.any(|cast| !in_index.casts.contains_key(&cast.id) && occurs(cast.source) && occurs(cast.target))
 }
 
 /// The session with the stored settings of an index expression.

@@ -9,8 +9,8 @@ use super::address::{Edge, ObjectAddress, Part};
 use crate::FIRST_USER_ID;
 use crate::definition::{Reference, StoredDefinition};
 use crate::descriptor::{
-    ColumnDescriptor, Descriptor, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TypeDefinition,
-    TypeDescriptor, ViewDefinition,
+    ColumnDescriptor, Descriptor, IdKind, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor,
+    TypeDefinition, TypeDescriptor, ViewDefinition, VisitIds,
 };
 use crate::operator_class::OperatorClass;
 
@@ -23,21 +23,14 @@ impl Descriptor {
         let mut edges = Collector::new(self.id(), self.schema_id());
         match self {
             Descriptor::Table(table) => edges.table(table),
-            Descriptor::Object(object) => {
-                let dictionaries = object.mappings().into_iter().flatten().flat_map(|(_, ids)| ids);
-                edges.add(Part::Whole, dictionaries.filter_map(|id| user_object(*id)), Normal);
-            }
             Descriptor::Type(ty) => edges.user_type(ty),
             Descriptor::Routine(routine) => edges.routine(routine),
             Descriptor::Sequence(sequence) => {
                 let owner = sequence.owned_by.map(|(table, column)| ObjectAddress::new(table, Part::Column(column)));
                 edges.add(Part::Whole, owner, Auto);
             }
-            Descriptor::Extension(extension) => {
-                let needed = extension.required.iter().chain(&extension.members);
-                edges.add(Part::Whole, needed.copied().map(ObjectAddress::whole), Normal);
-            }
             Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => {}
+            other => edges.references(other.clone()),
         }
         edges.finish()
     }
@@ -84,6 +77,19 @@ impl Collector {
             self.add_own(part, Part::Whole, Auto);
         }
         self.add(part, columns(self.id, column_ids), Auto);
+    }
+
+    /// An object without parts depends on all that it refers to.
+    fn references(&mut self, mut object: Descriptor) {
+        let parent = object.header().parent.id();
+        object.visit_ids(&mut |kind, id| {
+            let referenced = match kind {
+                IdKind::Type(ty) => ObjectAddress::of_type(ty),
+                IdKind::Reference | IdKind::Value if Some(*id) != parent => user_object(*id),
+                _ => None,
+            };
+            self.add(Part::Whole, referenced, Normal);
+        });
     }
 
     fn table(&mut self, table: &TableDescriptor) {

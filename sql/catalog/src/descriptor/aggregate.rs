@@ -74,15 +74,9 @@ pub struct OperatorDefinition {
     /// `MERGES`.
     #[serde(rename = "merges")]
     pub merges: bool,
-    /// Present for a user-defined cast: the least context that applies it.
+    /// Set only in the stored form of a [cast](crate::CastDescriptor).
     #[serde(rename = "cast", default, skip_serializing_if = "Option::is_none")]
     pub cast: Option<sql_types::CastContext>,
-}
-
-impl OperatorDefinition {
-    /// A cast is stored as an operator with this symbol, whose operands are its source and target types. Its function
-    /// is 0 if it converts through text.
-    pub const CAST_SYMBOL: &str = "::";
 }
 
 impl AggregateDefinition {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sql_context::ObjectClass;
 
-use super::acl::{Acl, ObjectKind, Securable};
 use super::locale::Locale;
 
 /// An object of an [`ObjectClass`].
@@ -94,17 +93,6 @@ impl SchemaObject {
             ObjectDefinition::Collation(_) => ObjectClass::Collation,
             ObjectDefinition::Configuration(_) => ObjectClass::Configuration,
             ObjectDefinition::Dictionary(_) => ObjectClass::Dictionary,
-        }
-    }
-
-    /// Its owner and name, for permission checks. Nothing is granted on it.
-    pub fn securable(&self) -> Securable<'_> {
-        Securable {
-            kind: ObjectKind::Column,
-            word: self.class().name(),
-            name: &self.name,
-            owner: self.owner,
-            acl: &Acl(None),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Functions and procedures that users make, and the extensions that bring built-in ones into a schema.
 
 use serde::{Deserialize, Serialize};
-use sql_types::{CastContext, PgType};
+use sql_types::PgType;
 
 use super::acl::Acl;
 use super::aggregate::{AggregateDefinition, OperatorDefinition};
@@ -270,27 +270,6 @@ impl RoutineDescriptor {
         of_aggregate.chain(self.operator.as_ref().map(|operator| operator.function))
     }
 
-    /// The system table that lists it.
-    pub fn system_table(&self) -> &'static str {
-        match &self.operator {
-            Some(operator) if operator.cast.is_some() => "pg_cast",
-            Some(_) => "pg_operator",
-            None => "pg_proc",
-        }
-    }
-
-    /// Its definition, if it is a cast.
-    pub fn as_cast(&self) -> Option<UserCast> {
-        let operator = self.operator.as_ref()?;
-        Some(UserCast {
-            id: self.id,
-            source: self.parameters.first()?.ty.pg_type(),
-            target: self.result.pg_type(),
-            function: Some(operator.function).filter(|id| *id != 0),
-            context: operator.cast?,
-        })
-    }
-
     /// The OIDs of an operator's operand types; 0 for the left one of a prefix operator.
     pub fn operand_oids(&self) -> [u32; 2] {
         [1, 0].map(|from_end| self.parameters.iter().nth_back(from_end).map_or(0, |operand| operand.ty.pg_type().oid()))
@@ -310,27 +289,12 @@ impl RoutineDescriptor {
     pub fn kind(&self) -> &'static str {
         match (&self.aggregate, &self.operator) {
             (Some(_), _) => "aggregate",
-            (_, Some(operator)) if operator.cast.is_some() => "cast",
+
             (_, Some(_)) => "operator",
             _ if self.is_procedure => "procedure",
             _ => "function",
         }
     }
-}
-
-/// A cast that CREATE CAST has defined.
-#[derive(Clone, Copy, Debug)]
-pub struct UserCast {
-    /// OID.
-    pub id: u32,
-    /// The declared type that it converts from.
-    pub source: PgType,
-    /// The declared type that it converts to.
-    pub target: PgType,
-    /// The OID of its function; `None` if it converts through text.
-    pub function: Option<u32>,
-    /// The least context that applies it.
-    pub context: CastContext,
 }
 
 /// An extension that a database has.

@@ -1,5 +1,7 @@
 //! Lists the expressions and queries that a descriptor stores.
 
+use sql_types::PgType;
+
 use super::{Descriptor, TableDescriptor, TypeDefinition, TypeDescriptor, ViewDefinition};
 use crate::definition::StoredDefinition;
 
@@ -19,6 +21,20 @@ impl Descriptor {
         }
     }
 
+    /// The types that a routine or a cast takes and returns.
+    pub fn signature_types(&self) -> Vec<PgType> {
+        match self {
+            Descriptor::Routine(routine) => routine.types().map(|ty| ty.pg_type()).collect(),
+            Descriptor::Cast(cast) => vec![cast.source, cast.target],
+            _ => Vec::new(),
+        }
+    }
+
+    /// The relations whose row types, or arrays of them, are among those.
+    pub fn row_relations(&self) -> impl Iterator<Item = u32> + use<> {
+        self.signature_types().into_iter().filter_map(|ty| PgType::relation_of_oid(ty.oid()))
+    }
+
     /// Whether it uses a base type that cluster version 4 cannot decode.
     pub fn has_version_5_types(&self) -> bool {
         let own = match self {
@@ -29,8 +45,7 @@ impl Descriptor {
                 .map(|field| field.ty.base)
                 .chain(ty.domain().map(|domain| domain.over.base))
                 .collect(),
-            Descriptor::Routine(routine) => routine.types().map(|ty| ty.pg_type()).collect(),
-            _ => Vec::new(),
+            other => other.signature_types(),
         };
         let trees = self.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
         trees.flat_map(|tree| tree.declared_types()).chain(own).any(|ty| ty.needs_version_5())

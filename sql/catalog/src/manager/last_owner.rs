@@ -33,6 +33,6 @@ impl CatalogManager {
         transaction.commit().await?;
 
         let descriptor: Option<Descriptor> = value.map(|value| store::decode(&value)).transpose()?;
-        Ok(descriptor.as_ref().and_then(Descriptor::securable).map(|object| object.owner))
+        Ok(descriptor.as_ref().and_then(|object: &Descriptor| object.header().owner))
     }
 }

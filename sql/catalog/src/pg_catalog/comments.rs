@@ -1,7 +1,7 @@
 //! Looks up the comments set by COMMENT ON.
 
 use super::Context;
-use crate::{Extension, Table, TablePart};
+use crate::{Catalog, Extension, FIRST_USER_ID, Table, TablePart};
 
 /// The system table that has the object, its OID, the number of a column or 0, and the text.
 type Comment<'c> = (&'static str, u32, u32, &'c str);
@@ -18,33 +18,35 @@ fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
     })
 }
 
+/// The comments on an object and on its parts.
+fn of_object(catalog: &Catalog, id: u32) -> Vec<Comment<'_>> {
+    match catalog.table(id) {
+        Some(table) => of_table(table).collect(),
+        None => Vec::from_iter(catalog.header(id).and_then(|own| Some((own.kind.system_table, id, 0, own.comment?)))),
+    }
+}
+
 /// The comments on objects of the session's database.
 pub fn local(context: &Context) -> impl Iterator<Item = Comment<'_>> {
-    let schemas = context.schemas().map(|schema| ("pg_namespace", schema.id, &schema.comment));
-    let sequences = context.sequences().map(|sequence| ("pg_class", sequence.id, &sequence.comment));
-    let others = schemas.chain(sequences).chain(context.types().map(|ty| ("pg_type", ty.id, &ty.comment)));
-    let routines = context.routines().chain(context.user_operators());
-    let others = others.chain(routines.map(|routine| (routine.system_table(), routine.id, &routine.comment)));
-    let others = others.chain(context.objects().map(|one| (one.class().system_table(), one.id, &one.comment)));
-    let others = others.chain(context.extensions().map(|extension| ("pg_extension", extension.id, &extension.comment)));
-    let others = others.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)));
-    let others = others.chain([("pg_extension", Extension::PLPGSQL.1, 0, Extension::PLPGSQL.0.comment)]);
-    others.chain(context.tables().flat_map(|table| of_table(table)))
+    let own = context.object_ids().flat_map(|id| of_object(&context.catalog, id));
+    own.chain([("pg_extension", Extension::PLPGSQL.1, 0, Extension::PLPGSQL.0.comment)])
 }
 
 /// The comments on databases and roles.
 pub fn shared(context: &Context) -> impl Iterator<Item = Comment<'_>> {
-    let databases = context.catalog.databases().map(|database| ("pg_database", database.id, &database.comment));
-    let all = databases.chain(context.catalog.roles().map(|role| ("pg_authid", role.id, &role.comment)));
-    all.filter_map(|(class, id, text)| Some((class, id, 0, text.as_deref()?)))
+    let catalog = &context.catalog;
+    let ids = catalog.databases().map(|database| database.id).chain(catalog.roles().map(|role| role.id));
+    ids.flat_map(|id| of_object(catalog, id))
 }
 
 /// The comment on the object of an OID in a system table, or in any.
 pub(super) fn comment_on<'c>(context: &'c Context, class: Option<&str>, id: u32) -> Option<&'c str> {
     let is_it = |found: &Comment<'_>| (found.0, found.1, found.2) == (class.unwrap_or(found.0), id, 0);
-    let found = match context.catalog.table(id) {
-        Some(table) => of_table(table).find(is_it),
-        None => shared(context).chain(local(context)).find(is_it),
+    let catalog = &context.catalog;
+    let is_local = catalog.database_of(id) == Some(context.session.database_id);
+    let found = match (is_local && id >= FIRST_USER_ID) || catalog.table(id).is_some() {
+        true => of_object(catalog, id).into_iter().find(is_it),
+        false => shared(context).chain(local(context)).find(is_it),
     };
     found.map(|(.., text)| text)
 }

@@ -65,6 +65,13 @@ impl Context {
         self.catalog.schemas().filter(|schema| self.is_own_schema(schema.id))
     }
 
+    /// The OIDs of those schemas, of their contents, and of the database's other objects.
+    pub fn object_ids(&self) -> impl Iterator<Item = u32> {
+        let children = self.catalog.contents_of(self.session.database_id);
+        let own = children.filter(|id| self.catalog.schema_by_id(*id).is_none() || self.is_own_schema(*id));
+        own.flat_map(|id| self.catalog.contents_of(id).chain([id]))
+    }
+
     /// The tables and views of the session's database.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.catalog.tables().filter(|table| self.is_own_schema(table.schema_id))

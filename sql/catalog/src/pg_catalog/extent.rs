@@ -115,9 +115,7 @@ impl Extent {
 
     fn add_database(&mut self, catalog: &Catalog, id: u32) {
         self.add_descriptor(catalog, id);
-        for schema in catalog.schemas().filter(|schema| schema.database_id == id) {
-            catalog.contents_of(schema.id).chain([schema.id]).for_each(|id| self.add_descriptor(catalog, id));
-        }
+        catalog.objects_in(id).for_each(|id| self.add_descriptor(catalog, id));
         catalog.tables_of(id).filter(|table| table.kind().has_storage()).for_each(|table| self.add_table(table));
     }
 }

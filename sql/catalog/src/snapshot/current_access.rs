@@ -3,7 +3,7 @@
 //! `AS OF SYSTEM TIME` uses the definitions of its time. Access is always decided by the newest catalog.
 
 use super::{Catalog, EnabledRoles};
-use crate::{Acl, AclItem, Descriptor, ObjectKind, Privileges, TableDescriptor};
+use crate::{Acl, AclItem, Descriptor, Header, ObjectKind, Privileges, TableDescriptor};
 
 /// Grants nothing. The default list of a routine or a type would grant to PUBLIC.
 const NO_PRIVILEGES: Acl = Acl(Some(Vec::new()));
@@ -14,11 +14,16 @@ impl Catalog {
     pub fn for_historical_reader(&self, current: &Catalog, reader: &EnabledRoles) -> Catalog {
         let mut catalog = Catalog { version: 0, has_later_privileges: true, ..self.clone() };
 
+        let is_foreign_code = |object: &Descriptor| {
+            matches!(object, Descriptor::Routine(_) | Descriptor::Cast(_))
+                && object.header().owner.is_some_and(|owner| !reader.has(owner))
+        };
+
         for id in self.changed_objects(current) {
             let new = match (self.descriptor(id), current.descriptor(id)) {
                 (Some(Descriptor::Role(_)), now) | (_, now @ Some(Descriptor::Role(_))) => now,
-                (_, Some(Descriptor::Routine(now))) if !reader.has(now.owner) => Some(Descriptor::Routine(now)),
-                (Some(Descriptor::Routine(old)), None) if !reader.has(old.owner) => None,
+                (_, Some(now)) if is_foreign_code(&now) => Some(now),
+                (Some(old), None) if is_foreign_code(&old) => None,
                 (Some(old), Some(now)) => {
                     let new_schema = now.schema_id().filter(|id| Some(*id) != old.schema_id());
                     let mut adopted = with_privileges_of(old, &now);
@@ -70,10 +75,12 @@ fn has_lost_values(old: &TableDescriptor, now: &TableDescriptor) -> bool {
 }
 
 fn with_privileges_of(mut object: Descriptor, now: &Descriptor) -> Descriptor {
-    let Some(securable) = now.securable() else { return object };
-    let is_same_owner = object.securable().is_some_and(|old| old.owner == securable.owner);
-    object.set_owner(securable.owner);
-    object.acls_mut().into_iter().take(1).for_each(|acl| acl.clone_from(securable.acl));
+    let Header { owner: Some(owner), acl, .. } = now.header() else { return object };
+    let is_same_owner = object.header().owner == Some(owner);
+    object.set_owner(owner);
+    if let Some((old, (_, new))) = object.header_mut().acl.zip(acl) {
+        old.clone_from(new);
+    }
 
     match (&mut object, now) {
         (Descriptor::Table(table), Descriptor::Table(now)) => {

@@ -13,7 +13,8 @@ impl Catalog {
         let mut edges: Vec<Edge> = self.graph.edges_to(id).map(|edge| self.completed(edge)).collect();
 
         for (alias, part) in self.aliases(id) {
-            let local = self.graph.edges_to(alias).filter(|edge| self.share_database(edge.dependent.descriptor, id));
+            let is_local = |edge: &Edge| self.database_of(edge.dependent.descriptor) == self.database_of(id);
+            let local = self.graph.edges_to(alias).filter(is_local);
             edges.extend(local.map(|edge| Edge { referenced: ObjectAddress::new(id, part), ..edge }));
         }
 
@@ -93,10 +94,5 @@ impl Catalog {
         } else {
             Vec::new()
         }
-    }
-
-    fn share_database(&self, one: u32, other: u32) -> bool {
-        let database = |id| Some(self.schema_by_id(self.descriptor(id)?.schema_id()?)?.database_id);
-        database(one) == database(other)
     }
 }

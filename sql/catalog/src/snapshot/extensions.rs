@@ -47,9 +47,7 @@ impl Catalog {
             None if referenced >= FIRST_USER_ID => None,
             None => OperatorClass::all().find(|class| class.id == referenced).and_then(|class| class.extension),
         };
-        let extension = name.and_then(|name| {
-            self.extension(self.schema_by_id(self.descriptor(dependent)?.schema_id()?)?.database_id, name)
-        });
+        let extension = name.and_then(|name| self.extension(self.database_of(dependent)?, name));
         extension.map_or(referenced, |extension| extension.id)
     }
 }

@@ -18,7 +18,7 @@ use sql_types::PgType;
 
 use super::{Catalog, RelationRef};
 use crate::ExtensionDescriptor;
-use crate::descriptor::{DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, ScopeEntry};
+use crate::descriptor::{CastDescriptor, DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, ScopeEntry};
 
 /// Carries an index's scope into the functions that it calls. No client can spell a name with a NUL.
 const SCOPE_SETTING: &str = "\0index.scope";
@@ -225,10 +225,20 @@ impl Catalog {
         }
 
         // A routine that moves or is restored keeps its version, which ranks it against newer built-ins for its owner.
-        let has_time = self.routine(id).and_then(|routine| routine.times).is_some_and(|times| times.named_ns > 0);
+        let cast = self.get::<CastDescriptor>(id);
+        let times = self.routine(id).map_or(cast.and_then(|cast| cast.times), |routine| routine.times);
+        let has_time = times.is_some_and(|times| times.named_ns > 0);
         let least_version = has_time.then_some(NamedObject::RULES_VERSION);
 
+        let cast = cast.map(|cast| NamedObject {
+            id,
+            schema_id: cast.schema_id,
+            name: CastDescriptor::STORED_NAME,
+            owner: cast.owner,
+            named_at_version: cast.named_at_version,
+        });
         find_in!(routines)
+            .or(cast)
             .map(|own| NamedObject { named_at_version: own.named_at_version.max(least_version), ..own })
             .or_else(|| find_in!(types))
             .or_else(|| find_in!(tables))

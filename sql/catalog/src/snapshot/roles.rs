@@ -362,6 +362,17 @@ impl EnabledRoles {
         }
     }
 
+    /// [`Self::require_ownership`] for an object of any kind.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn require_owner(&self, object: crate::Header<'_>) -> Result<(), SqlError> {
+        match self.is_superuser || object.owner.is_some_and(|owner| self.has(owner)) {
+            true => Ok(()),
+            false => Err(SqlError::denied(format!("must be owner of {} {}", object.kind.word, object.name))),
+        }
+    }
+
     /// Refuses unless it is a superuser; `what` is what it wants to do.
     ///
     /// # Errors

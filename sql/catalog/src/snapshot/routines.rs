@@ -6,7 +6,7 @@ use sql_context::SessionBase;
 use sql_types::{PgType, Type};
 
 use super::Catalog;
-use crate::{Extension, ExtensionDescriptor, OperatorDefinition, RoutineDescriptor, RoutineType, UserCast};
+use crate::{CastDescriptor, Extension, ExtensionDescriptor, RoutineDescriptor, RoutineType, UserCast};
 
 impl Catalog {
     /// The routines of all databases, by OID.
@@ -36,11 +36,7 @@ impl Catalog {
 
     /// The user-defined casts of a database.
     pub fn user_casts(&self, database_id: u32) -> impl Iterator<Item = UserCast> {
-        let ids = self.routine_names.get(OperatorDefinition::CAST_SYMBOL).into_iter().flatten();
-        ids.filter_map(move |id| {
-            let routine = self.routine(*id)?;
-            (self.schema_by_id(routine.schema_id)?.database_id == database_id).then(|| routine.as_cast())?
-        })
+        self.all(database_id).map(CastDescriptor::conversion)
     }
 
     /// The user-defined cast between two declared types.
@@ -128,7 +124,6 @@ impl Catalog {
 
     pub(super) fn remove_routine(&mut self, id: u32) {
         let Some(routine) = self.routines.remove(&id) else { return };
-        self.contents.remove(&(routine.schema_id, id));
         if self.routine_names.get_mut(&routine.name).is_some_and(|ids| ids.remove(&id).is_some() && ids.is_empty()) {
             self.routine_names.remove(&routine.name);
         }

@@ -149,7 +149,6 @@ impl Catalog {
         let Some(ty) = self.types.remove(&id) else { return };
         self.relations.remove(ty.schema_id, &ty.name, RelationRef::Composite(id));
         self.type_names.remove(ty.schema_id, &ty.name, id);
-        self.contents.remove(&(ty.schema_id, id));
         Arc::make_mut(&mut self.user_types).remove(id);
     }
 }

@@ -12,13 +12,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use sql_types::PgType;
 use txn::LockStrength;
 
 use super::entries::{Split, has_entries};
 use super::merge::{is_same_definition, only_adds_indexes};
 use crate::dependency::{ObjectAddress, Part};
 use crate::mutation::{self, Mutant};
-use crate::{Catalog, Descriptor, RelationRef, TableDescriptor, keys};
+use crate::{CastDescriptor, Catalog, Descriptor, Parent, RelationRef, TableDescriptor, keys};
 
 /// A thing to lock.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,7 +55,7 @@ impl Claims {
         for referenced in changed.descriptor(id).into_iter().flat_map(|new| added_references(base, new)) {
             let referenced = changed.provider(id, referenced);
             // Nobody else sees the objects that the transaction has created.
-            if base.table(referenced).is_some() || base.descriptor(referenced).is_some() {
+            if base.header(referenced).is_some() {
                 claims.add(Resource::Object(referenced), LockStrength::KeyShare);
             }
             // Two new memberships could close a cycle.
@@ -128,9 +129,7 @@ impl Claims {
         };
         let id = old.changed_objects(new).into_iter().filter(|id| !is_unchanged(old, new, *id)).find(conflicts)?;
 
-        let object = new.descriptor(id).or_else(|| old.descriptor(id));
-        let securable = object.as_ref().and_then(Descriptor::securable);
-        Some(securable.map_or_else(|| "a role".to_owned(), |object| format!("{} \"{}\"", object.word, object.name)))
+        new.header(id).or_else(|| old.header(id)).map(|object| object.to_string())
     }
 }
 
@@ -181,7 +180,8 @@ fn strength_of_change(base: &Catalog, changed: &Catalog, id: u32) -> Option<Lock
 /// Whether a definition that was bound to `old` is valid for `new`. Names count because nodes store definitions as text
 /// until they learn of cluster version 5.
 fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
-    let has_same_name = old.securable().map(|object| object.name) == new.securable().map(|object| object.name);
+    // Definitions do not name roles.
+    let has_same_name = old.header().name == new.header().name || matches!(old, Descriptor::Role(_));
     has_same_name
         && old.schema_id() == new.schema_id()
         && match (old, new) {
@@ -212,12 +212,15 @@ pub(super) fn added_references(base: &Catalog, new: Descriptor) -> BTreeSet<u32>
 fn references(mut object: Descriptor) -> BTreeSet<ObjectAddress> {
     // These are not in the dependency graph.
     let mut others = object.named_roles();
+    if let Parent::Database(id) = object.header().parent {
+        others.push(id);
+    }
     match &object {
         Descriptor::Table(table) => {
             others.extend(table.types.iter().map(|ty| ty.id));
             others.extend(table.pending.iter().flat_map(|pending| pending.uses.iter().copied()));
         }
-        Descriptor::Schema(schema) => others.push(schema.database_id),
+
         Descriptor::Role(role) => others.extend(role.memberships.iter().map(|membership| membership.role)),
         _ => {}
     }
@@ -236,6 +239,11 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
 
     let Some(object) = catalog.descriptor(id) else { return BTreeSet::new() };
     let schema = object.schema_id().unwrap_or(0);
+    let signature = |name: &str, types: Vec<PgType>| {
+        let types = Vec::from_iter(types.into_iter().map(|ty| ty.oid().to_string()));
+        key(Namespace::Routine, schema, &format!("{name}({})", types.join(",")))
+    };
+
     let name = match &object {
         Descriptor::Table(table) => {
             let indexes = table.indexes.iter().chain(table.primary_key()).map(|index| &index.name);
@@ -244,12 +252,12 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
             return relations.chain(statistics).collect();
         }
         Descriptor::Sequence(sequence) => key(Namespace::Relation, schema, &sequence.name),
-        Descriptor::Object(object) => key(Namespace::Object, schema, &object.name),
+
         Descriptor::Type(ty) => key(Namespace::Relation, schema, &ty.name),
         Descriptor::Routine(routine) => {
-            let types = Vec::from_iter(routine.signature().into_iter().map(|ty| ty.pg_type().oid().to_string()));
-            key(Namespace::Routine, schema, &format!("{}({})", routine.name, types.join(",")))
+            signature(&routine.name, routine.signature().into_iter().map(|ty| ty.pg_type()).collect())
         }
+        Descriptor::Cast(cast) => signature(CastDescriptor::STORED_NAME, vec![cast.source, cast.target]),
         Descriptor::Extension(extension) => {
             let database = catalog.schema_by_id(schema).map_or(0, |schema| schema.database_id);
             let types = catalog.extension_types(id).map(|ty| key(Namespace::Relation, schema, ty.typname()));
@@ -258,6 +266,7 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
         Descriptor::Schema(schema) => key(Namespace::Schema, schema.database_id, &schema.name),
         Descriptor::Database(database) => key(Namespace::Database, 0, &database.name),
         Descriptor::Role(role) => key(Namespace::Role, 0, &role.name),
+        other => key(Namespace::Object, other.header().parent.id().unwrap_or(0), other.header().name),
     };
     BTreeSet::from([name])
 }

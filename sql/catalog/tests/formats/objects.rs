@@ -38,16 +38,17 @@ fn descriptors() {
     let user_type = user_type(golden);
 
     let descriptors = variants! { Descriptor:
-        Database(database(golden)),
-        Schema(golden.json("SchemaDescriptor", schema)),
-        Table(Box::new(tables::table(golden, user_type.clone()))),
-        Sequence(sequence(golden)),
-        Type(user_type),
-        Object(schema_object(golden)),
-        Role(role(golden)),
-        Routine(routine(golden)),
-        Extension(golden.json("ExtensionDescriptor", extension)),
-    };
+            Database(database(golden)),
+            Schema(golden.json("SchemaDescriptor", schema)),
+            Table(Box::new(tables::table(golden, user_type.clone()))),
+            Sequence(sequence(golden)),
+            Type(user_type),
+            Object(schema_object(golden)),
+            Role(role(golden)),
+            Routine(routine(golden)),
+            Extension(golden.json("ExtensionDescriptor", extension)),
+    Cast(cast()),
+        };
     golden.json_variants(descriptors);
 }
 
@@ -118,6 +119,29 @@ fn schema_object(golden: &mut Golden) -> SchemaObject {
     };
     golden.json("SchemaObject, with a version", SchemaObject { named_at_version: Some(6), ..object.clone() });
     golden.json("SchemaObject", object)
+}
+
+#[test]
+fn a_cast_is_decoded_from_the_operator_that_stores_it() {
+    let stored = serde_json::to_string(&Descriptor::Cast(cast())).unwrap();
+
+    assert!(stored.starts_with(r#"{"routine":{"id":1,"schema_id":2,"name":"::","#), "{stored}");
+    assert_eq!(serde_json::from_str::<Descriptor>(&stored).unwrap(), Descriptor::Cast(cast()));
+}
+
+fn cast() -> CastDescriptor {
+    CastDescriptor {
+        id: 1,
+        schema_id: 2,
+        owner: 10,
+        source: PgType::row_of(3),
+        target: PgType::Text,
+        function: Some(4),
+        context: sql_types::CastContext::Assignment,
+        named_at_version: Some(5),
+        times: None,
+        comment: comment(),
+    }
 }
 
 fn comment() -> Option<String> {

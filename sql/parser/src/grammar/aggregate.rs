@@ -1,4 +1,4 @@
-//! Aggregates and operators. Each rule for CREATE, ALTER or DROP begins after that word.
+//! Aggregates and operators. Each rule for CREATE or ALTER begins after that word.
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{DataType, Ident, ObjectName};
@@ -6,7 +6,7 @@ use sqlparser::ast::{DataType, Ident, ObjectName};
 use super::{Grammar, Result};
 use crate::lexer::{STRING, is_operator};
 use crate::{
-    Attribute, AttributeValue, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineStatement, TypeSyntax,
+    Attribute, AttributeValue, ObjectClass, ObjectStatement, ParameterSyntax, RoutineName, RoutineStatement, TypeSyntax,
 };
 
 impl Grammar<'_, '_> {
@@ -33,28 +33,16 @@ impl Grammar<'_, '_> {
     }
 
     /// `{AGGREGATE | OPERATOR} signature change`.
-    pub(super) fn alter_aggregate_or_operator(&mut self) -> Result<RoutineStatement> {
+    pub(super) fn alter_aggregate_or_operator(&mut self) -> Result<ObjectStatement> {
         let routine = self.aggregate_or_operator_name()?;
-        let change = match routine.class {
-            _ if self.take("set schema") => RoutineChange::SetSchema(self.name()?),
-            ObjectClass::Aggregate if self.take("rename to") => RoutineChange::Rename(self.unreserved_word()?),
-            ObjectClass::Operator if self.take("set") => {
-                return Ok(RoutineStatement::AlterOperator {
-                    operator: routine,
-                    attributes: self.tuple(Self::defining_attribute)?,
-                });
+        match routine.class {
+            ObjectClass::Operator if self.at("rename") => self.unexpected(),
+            ObjectClass::Operator if !self.at("set schema") && self.take("set") => {
+                let attributes = self.tuple(Self::defining_attribute)?;
+                Ok(ObjectStatement::Routine(RoutineStatement::AlterOperator { operator: routine, attributes }))
             }
-            _ => RoutineChange::SetOwner(self.owner()?),
-        };
-        Ok(RoutineStatement::Alter { routine, change })
-    }
-
-    /// `{AGGREGATE | OPERATOR} [IF EXISTS] signature, … [CASCADE | RESTRICT]`.
-    pub(super) fn drop_aggregates_or_operators(&mut self) -> Result<RoutineStatement> {
-        let class = self.aggregate_or_operator()?;
-        let if_exists = self.if_exists();
-        let routines = self.list(|grammar| grammar.signature(class))?;
-        Ok(RoutineStatement::Drop { routines, if_exists, cascade: self.cascades() })
+            _ => self.alter_routine_header(routine),
+        }
     }
 
     /// `{AGGREGATE | OPERATOR} signature`.
@@ -63,14 +51,14 @@ impl Grammar<'_, '_> {
         self.signature(class)
     }
 
-    fn aggregate_or_operator(&mut self) -> Result<ObjectClass> {
+    pub(super) fn aggregate_or_operator(&mut self) -> Result<ObjectClass> {
         if self.peek_nth(2) != "." {
             self.refuse_any("a user-defined ", &["operator class", "operator family"])?;
         }
         self.one_of([("aggregate", ObjectClass::Aggregate), ("operator", ObjectClass::Operator)])
     }
 
-    fn signature(&mut self, class: ObjectClass) -> Result<RoutineName> {
+    pub(super) fn signature(&mut self, class: ObjectClass) -> Result<RoutineName> {
         let (name, parameters) = match class {
             ObjectClass::Aggregate => (self.function_name()?, self.aggregate_parameters()?),
             _ => (self.operator_symbol()?, self.parenthesized(Self::operand_types)?),

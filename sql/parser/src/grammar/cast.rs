@@ -1,4 +1,4 @@
-//! CREATE CAST and DROP CAST.
+//! CREATE CAST.
 
 use sql_error::SqlError;
 
@@ -21,15 +21,6 @@ impl Grammar<'_, '_> {
         let context =
             self.behind("as", |grammar| grammar.one_of(["assignment", "implicit"].map(|word| (word, word))))?;
         Ok(RoutineStatement::CreateCast { types, function, context })
-    }
-
-    /// `CAST [IF EXISTS] (source AS target) [CASCADE | RESTRICT]`. Nothing depends on a cast.
-    pub(super) fn drop_cast(&mut self) -> Result<RoutineStatement> {
-        self.advance();
-        let if_exists = self.if_exists();
-        let types = self.cast_types()?;
-        self.cascades();
-        Ok(RoutineStatement::DropCast { types, if_exists })
     }
 
     /// `(source AS target)`.

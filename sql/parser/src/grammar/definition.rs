@@ -168,16 +168,6 @@ impl Grammar<'_, '_> {
         Ok(StatementKind::Object(Box::new(ObjectStatement::RenameIndex { if_exists, name, new: self.name()? })))
     }
 
-    /// `{SCHEMA | DATABASE} name {OWNER TO role | RENAME TO name}`.
-    pub(super) fn alter_schema_or_database(&mut self) -> Result<ObjectStatement> {
-        let kind = if self.advance() == "schema" { ObjectType::Schema } else { ObjectType::Database };
-        let name = self.name()?;
-        Ok(match self.behind("rename to", Self::name)? {
-            Some(new) => ObjectStatement::Rename { kind, name, new },
-            None => ObjectStatement::SetOwner { kind, name, owner: self.owner()? },
-        })
-    }
-
     /// `SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role] [statement …]`.
     pub(super) fn create_schema(&mut self) -> Result<StatementKind> {
         self.advance();

@@ -9,7 +9,7 @@ use crate::levels::check_kept;
 use crate::lexer::STRING;
 use crate::statement::StatementKind;
 use crate::{
-    NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, RoutineStatement, TypeSyntax,
+    NewRoutine, ObjectClass, ObjectStatement, ParameterSyntax, RoutineName, RoutineOption, RoutineStatement, TypeSyntax,
 };
 
 const MODES: [(&str, &str); 5] =
@@ -165,28 +165,16 @@ impl Grammar<'_, '_> {
     }
 
     /// `{FUNCTION | PROCEDURE | ROUTINE} routine change`.
-    pub(super) fn alter_routine(&mut self) -> Result<RoutineStatement> {
+    pub(super) fn alter_routine(&mut self) -> Result<ObjectStatement> {
         let class = self.routine_class().unwrap_or(ObjectClass::Routine);
         let routine = self.routine_name(class)?;
-        let change = match self.peek() {
-            "owner" => RoutineChange::SetOwner(self.owner()?),
-            _ if self.take("rename to") => RoutineChange::Rename(self.unreserved_word()?),
-            _ if self.take("set schema") => RoutineChange::SetSchema(self.name()?),
-            _ if self.at_end() => return self.unexpected(),
-            _ => RoutineChange::Options(self.routine_options(false)?),
-        };
-        Ok(RoutineStatement::Alter { routine, change })
-    }
-
-    /// `{FUNCTION | PROCEDURE | ROUTINE | EXTENSION} [IF EXISTS] name, … [CASCADE | RESTRICT]`.
-    pub(super) fn drop_routines(&mut self) -> Result<RoutineStatement> {
-        let Some(class) = self.routine_class() else {
-            self.advance();
-            let (if_exists, names) = (self.if_exists(), self.list(Self::name)?);
-            return Ok(RoutineStatement::DropExtensions { names, if_exists, cascade: self.cascades() });
-        };
-        let (if_exists, routines) = (self.if_exists(), self.list(|grammar| grammar.routine_name(class))?);
-        Ok(RoutineStatement::Drop { routines, if_exists, cascade: self.cascades() })
+        if self.at("owner") || self.at("rename to") || self.at("set schema") {
+            return self.alter_routine_header(routine);
+        }
+        if self.at_end() {
+            return self.unexpected();
+        }
+        Ok(ObjectStatement::Routine(RoutineStatement::Alter { routine, options: self.routine_options(false)? }))
     }
 
     /// `EXTENSION [IF NOT EXISTS] name [WITH] [SCHEMA schema] [VERSION version] [CASCADE]`.
@@ -221,15 +209,13 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `EXTENSION name {SET SCHEMA schema | UPDATE [TO version]}`.
+    /// `EXTENSION name UPDATE [TO version]`.
     pub(super) fn alter_extension(&mut self) -> Result<RoutineStatement> {
         self.advance();
         let name = self.name()?;
         self.refuse_any("ALTER EXTENSION … ", &["add", "drop"])?;
 
-        if self.one_of([("set schema", true), ("update", false)])? {
-            return Ok(RoutineStatement::MoveExtension { name, schema: self.name()? });
-        }
+        self.expect("update")?;
         let version = self.take("to").then(|| self.option_text()).transpose()?;
         Ok(RoutineStatement::UpdateExtension { name, version })
     }

@@ -1,7 +1,6 @@
-//! CREATE, ALTER and DROP of collations and text search objects: see [`SchemaObjectStatement`].
+//! CREATE and ALTER of collations and text search objects: see [`SchemaObjectStatement`].
 
 use sql_context::ObjectClass;
-use sqlparser::ast::DropBehavior;
 use sqlparser::tokenizer::Token;
 
 use super::{Grammar, Result};
@@ -26,20 +25,11 @@ impl Grammar<'_, '_> {
     pub(super) fn alter_schema_object(&mut self, class: ObjectClass) -> Result<ObjectStatement> {
         let name = self.qualified_name()?;
         let change = match class {
-            _ if self.take("rename to") => ObjectChange::Rename(self.name()?),
-            _ if self.take("set schema") => ObjectChange::SetSchema(self.name()?),
-            _ if self.at("owner") => ObjectChange::SetOwner(self.owner()?),
             ObjectClass::Collation => self.expect("refresh version").map(|()| ObjectChange::RefreshVersion)?,
             ObjectClass::Dictionary => ObjectChange::SetOptions(self.tuple(Self::object_option)?),
             ObjectClass::Configuration => self.mapping_change()?,
         };
         Ok(ObjectStatement::SchemaObject(class, SchemaObjectStatement::Alter { name, change }))
-    }
-
-    pub(super) fn drop_schema_objects(&mut self, class: ObjectClass) -> Result<ObjectStatement> {
-        let (if_exists, names) = (self.if_exists(), self.list(Self::qualified_name)?);
-        let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
-        Ok(ObjectStatement::SchemaObject(class, SchemaObjectStatement::Drop { if_exists, names, cascade }))
     }
 
     /// `DATABASE name REFRESH COLLATION VERSION`.

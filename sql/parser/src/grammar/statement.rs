@@ -142,6 +142,10 @@ impl Grammar<'_, '_> {
 
     fn alter(&mut self) -> Result<StatementKind> {
         self.advance();
+        if let Some(statement) = self.alter_named_object()? {
+            return Ok(object(statement));
+        }
+
         match self.peek() {
             "table" => self.alter_table(),
             "view" | "materialized" => self.alter_view(),
@@ -151,18 +155,15 @@ impl Grammar<'_, '_> {
             "database" if self.peek_nth(2) == "refresh" => self.refresh_collation_version().map(object),
             "sequence" => self.alter_sequence(),
             "extension" => self.alter_extension().map(routine),
-            "schema" | "database" if matches!(self.peek_nth(2), "owner" | "rename") => {
-                self.alter_schema_or_database().map(object)
-            }
             "database" if self.at_alter_regions() => self.alter_regions().map(object),
             "partition" | "range" => self.configure_zone(),
             "database" if self.peek_nth(2) == "configure" => self.configure_zone(),
             "database" if matches!(self.peek_nth(2), "set" | "reset") => self.configure_database().map(access),
             "database" if self.peek_nth(2) != "refresh" => self.alter_database_options().map(object),
             "role" | "user" | "group" if !self.at("user mapping") => self.alter_role().map(access),
-            "aggregate" | "operator" => self.alter_aggregate_or_operator().map(routine),
+            "aggregate" | "operator" => self.alter_aggregate_or_operator().map(object),
             "default" => self.default_privileges().map(access),
-            "function" | "procedure" | "routine" => self.alter_routine().map(routine),
+            "function" | "procedure" | "routine" => self.alter_routine().map(object),
             "trigger" | "policy" => self.alter_part().map(object),
             "statistics" => self.alter_statistics().map(statistics),
             _ => self.absent_object("ALTER "),
@@ -174,16 +175,11 @@ impl Grammar<'_, '_> {
         match self.dropped_kind() {
             Some(kind) => self.drop_objects(kind),
             None => match self.peek() {
-                "aggregate" | "operator" => self.drop_aggregates_or_operators().map(routine),
-                _ if let Some(class) = self.object_class() => self.drop_schema_objects(class).map(object),
-                "cast" => self.drop_cast().map(routine),
                 "database" => self.drop_database().map(object),
-                "type" | "domain" => self.drop_types(),
+
                 "role" | "user" | "group" | "owned" if !self.at("user mapping") => self.drop_roles().map(access),
-                "function" | "procedure" | "routine" | "extension" => self.drop_routines().map(routine),
-                "trigger" | "policy" => self.drop_part().map(object),
                 "statistics" => self.drop_statistics().map(statistics),
-                _ => self.absent_object("DROP "),
+                _ => self.drop_any_object(),
             },
         }
     }

@@ -134,12 +134,4 @@ impl Grammar<'_, '_> {
         }
         Ok(ObjectStatement::Access(AccessStatement::Policy(self.policy_clauses(part)?)))
     }
-
-    /// `{TRIGGER | POLICY} [IF EXISTS] name ON table [CASCADE | RESTRICT]`. Nothing depends on either.
-    pub(super) fn drop_part(&mut self) -> Result<ObjectStatement> {
-        let (is_trigger, if_exists) = (self.advance() == "trigger", self.if_exists());
-        let part = self.named_part(is_trigger)?;
-        self.drop_behavior();
-        Ok(ObjectStatement::DropPart { part, if_exists })
-    }
 }

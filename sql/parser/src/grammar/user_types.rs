@@ -55,26 +55,8 @@ impl Grammar<'_, '_> {
     /// `{TYPE | DOMAIN} name change`.
     pub(super) fn alter_type(&mut self) -> Result<StatementKind> {
         let (is_domain, name) = (self.advance() == "domain", self.qualified_name()?);
-        let change = if self.take("rename to") {
-            TypeChange::Rename(self.name()?)
-        } else if self.take("set schema") {
-            TypeChange::SetSchema(self.name()?)
-        } else if self.at("owner") {
-            TypeChange::SetOwner(self.owner()?)
-        } else if is_domain {
-            self.domain_change()?
-        } else {
-            self.type_change()?
-        };
+        let change = if is_domain { self.domain_change()? } else { self.type_change()? };
         Ok(StatementKind::Type(Box::new(TypeStatement::Alter { is_domain, name, change })))
-    }
-
-    /// `{TYPE | DOMAIN} [IF EXISTS] name, … [CASCADE | RESTRICT]`.
-    pub(super) fn drop_types(&mut self) -> Result<StatementKind> {
-        let (is_domain, if_exists, names) =
-            (self.advance() == "domain", self.if_exists(), self.list(Self::qualified_name)?);
-        let cascade = self.drop_behavior() == Some(DropBehavior::Cascade);
-        Ok(StatementKind::Type(Box::new(TypeStatement::Drop { is_domain, if_exists, names, cascade })))
     }
 
     fn type_change(&mut self) -> Result<TypeChange> {

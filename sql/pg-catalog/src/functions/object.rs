@@ -42,6 +42,9 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         "pg_constraint" => ("constraint", name("conname")),
         "pg_attrdef" | "pg_trigger" | "pg_policy" | "pg_rewrite" => return Ok(optional(part())),
         "pg_statistic_ext" => ("statistics object", context.statistics_name(id)),
+        _ if context.catalog.header(id).is_some_and(|object| object.kind.system_table == class) => {
+            return Ok(optional(describe_object(context, ObjectAddress::whole(id))));
+        }
         _ if field(context, class, id, "oid").is_none() => return Ok(Datum::Null),
         _ => return Err(SqlError::unsupported(format!("pg_describe_object of an object in {class}"))),
     };

@@ -96,7 +96,7 @@ pub(super) fn pg_operator(table: &SystemTable, context: &Context) -> Vec<Row> {
     ];
     let mut rows = Rows::new(table, names);
     for routine in context.user_operators() {
-        let Some(operator) = routine.operator.as_ref().filter(|operator| operator.cast.is_none()) else { continue };
+        let Some(operator) = &routine.operator else { continue };
         let [left, right] = routine.operand_oids();
         rows.push([
             oid(routine.id),

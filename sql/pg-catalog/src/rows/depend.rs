@@ -23,8 +23,7 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
     };
 
     let catalog = &context.catalog;
-    let visible: BTreeSet<u32> =
-        context.schemas().flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id])).collect();
+    let visible: BTreeSet<u32> = context.object_ids().collect();
     let edges = visible.iter().flat_map(|id| catalog.edges_to(*id));
 
     for edge in edges.filter(|edge| visible.contains(&edge.dependent.descriptor)) {
@@ -67,13 +66,7 @@ fn entry(catalog: &Catalog, object: ObjectAddress) -> Entry {
             ("pg_type", element.array().map_or(id, |array| array.oid()), 0)
         }
         (Part::Column(attribute), Some(ty)) => ("pg_class", ty.relation_id(), attribute),
-        (Part::Whole, _) if let Some(routine) = catalog.routine(id) => (routine.system_table(), id, 0),
-        (Part::Whole, _) if catalog.schema_by_id(id).is_some() => ("pg_namespace", id, 0),
-        (Part::Whole, _) if catalog.table(id).is_some() || catalog.sequence(id).is_some() => ("pg_class", id, 0),
-        (Part::Whole, _) if let Some(sql_catalog::Descriptor::Object(object)) = catalog.descriptor(id) => {
-            (object.class().system_table(), id, 0)
-        }
-        (Part::Whole, _) => ("pg_extension", id, 0),
+        (Part::Whole, None) => (catalog.header(id).map_or("pg_class", |object| object.kind.system_table), id, 0),
         (Part::RowType, _) => ("pg_type", PgType::row_of(id).oid(), 0),
         (Part::Column(column), _) => ("pg_class", id, column),
         (Part::Default(column), _) => ("pg_attrdef", default_id(id, column), 0),

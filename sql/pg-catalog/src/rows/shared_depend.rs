@@ -15,22 +15,14 @@ pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
     let database = |schema_id| catalog.schema_by_id(schema_id).map_or(0, |schema| schema.database_id);
     let mut all = BTreeSet::new();
 
-    for one in catalog.databases() {
-        all.extend(roles_of((0, "pg_database", one.id, 0), one.securable()));
-    }
-    for one in catalog.schemas() {
-        all.extend(roles_of((one.database_id, "pg_namespace", one.id, 0), one.securable()));
-    }
-    let in_schemas = catalog
-        .tables()
-        .map(|one| (one.schema_id, "pg_class", one.id, one.securable()))
-        .chain(catalog.sequences().map(|one| (one.schema_id, "pg_class", one.id, one.securable())))
-        .chain(catalog.user_objects().map(|one| (one.schema_id, one.class().system_table(), one.id, one.securable())))
-        .chain(catalog.types().map(|one| (one.schema_id, "pg_type", one.id, one.securable())))
-        .chain(catalog.routines().map(|one| (one.schema_id, one.system_table(), one.id, one.securable())))
-        .chain(catalog.extensions().map(|one| (one.schema_id, "pg_extension", one.id, one.securable())));
-    for (schema_id, class, id, securable) in in_schemas {
-        all.extend(roles_of((database(schema_id), class, id, 0), securable));
+    for database in catalog.databases() {
+        let contents = catalog.objects_in(database.id).map(|id| (database.id, id));
+        for (database_id, id) in contents.chain([(0, database.id)]) {
+            let Some(header) = catalog.header(id) else { continue };
+            let object = (database_id, header.kind.system_table, id, 0);
+            all.extend(header.owner.map(|owner| (object, owner, 'o')));
+            all.extend(header.securable().into_iter().flat_map(|securable| roles_of(object, securable)));
+        }
     }
     for one in catalog.tables() {
         let database = database(one.schema_id);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use sql_catalog::{Catalog, Descriptor, IndexKeys, Table};
+use sql_catalog::{Catalog, IndexKeys, Table};
 use sql_error::{SqlError, code};
 use sql_execute::codec::decode_row;
 use sql_types::{Datum, TypeSettings, to_text};
@@ -37,14 +37,12 @@ pub(super) async fn compare(attempt: &Attempt<'_>, databases: &BTreeSet<u32>) ->
 
 fn check_objects(attempt: &Attempt<'_>, original: &Catalog, databases: &BTreeSet<u32>) -> Result<(), SqlError> {
     let is_temporary = |id: u32| original.table(id).is_none_or(|table| original.is_temporary(table.schema_id));
-    let schemas = original
-        .schemas()
-        .filter(|schema| databases.contains(&schema.database_id) && !original.is_temporary(schema.id));
+    let all = databases.iter().flat_map(|id| original.objects_in(*id)).filter_map(|id| original.descriptor(id));
 
-    for object in schemas.flat_map(|schema| original.contents_of(schema.id)).filter_map(|id| original.descriptor(id)) {
-        let is_left_out = matches!(&object, Descriptor::Routine(routine) if routine.row_relations().any(is_temporary));
+    for object in all.filter(|object| !original.is_temporary(object.schema_id().unwrap_or(object.id()))) {
+        let is_left_out = object.row_relations().any(is_temporary);
         if !is_left_out && attempt.plan.catalog.descriptor(attempt.plan.ids.object(object.id())).is_none() {
-            let name = object.securable().map_or("", |object| object.name);
+            let name = object.header().name;
             return Err(SqlError::new(code::DATA_CORRUPTED, format!("the restored backup lacks \"{name}\"")));
         }
     }

@@ -8,7 +8,7 @@ use sql_catalog::{Catalog, Descriptor, FIRST_USER_ID, ForeignKeyDescriptor, Tabl
 use sql_error::{SqlError, code};
 
 use super::counterparts::{are_comparable, check_edge, renumber};
-use super::draft::{Draft, database_of, describe};
+use super::draft::{Draft, describe};
 use super::links::Addition;
 use super::matching::check_compatible;
 
@@ -101,7 +101,7 @@ fn check_not_wider(draft: &Draft<'_>, old: &Table, existing: &Table) -> Result<(
 fn check_part(draft: &Draft<'_>, old: &Table, part: Part) -> Result<Arc<Table>, SqlError> {
     let existing = draft.counterparts.get(&old.id).map(|other| &other.new).filter(|new| !new.kind().has_query());
     let existing = existing.ok_or_else(|| obstacle("its table does not exist"))?;
-    let roles = draft.roles(database_of(draft.target, existing.schema_id).unwrap_or_default());
+    let roles = draft.roles(draft.target.database_of(existing.schema_id).unwrap_or_default());
     roles.require_ownership(existing.securable())?;
     if draft.source.has_legacy_text(old.id) || draft.target.has_legacy_text(existing.id) {
         return Err(obstacle("its table has definitions from an earlier release"));

@@ -13,7 +13,7 @@ use sql_catalog::{
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
-use super::draft::{Counterpart, Draft, database_of, describe};
+use super::draft::{Counterpart, Draft, describe};
 use crate::request::SKIP_FOREIGN_KEYS;
 
 /// Connects the restored objects. REQUIRES: they have their new OIDs in the draft's map.
@@ -55,7 +55,7 @@ pub(super) fn connect(draft: &mut Draft<'_>) -> Result<(), SqlError> {
 pub(super) fn check_edge(draft: &Draft<'_>, object: &Descriptor, edge: &Edge) -> Result<(), SqlError> {
     let Some(other) = draft.counterparts.get(&edge.referenced.descriptor) else { return Ok(()) };
     let Counterpart { old, new, .. } = other;
-    let roles = draft.roles(database_of(draft.target, new.schema_id).unwrap_or_default());
+    let roles = draft.roles(draft.target.database_of(new.schema_id).unwrap_or_default());
     draft.target.require_schema_usage(&roles, new.schema_id)?;
 
     let difference = match edge.referenced.part {
@@ -120,7 +120,7 @@ fn connect_key(draft: &mut Draft<'_>, table: &TableDescriptor, key: &mut Foreign
     let referenced = Arc::clone(&other.new);
     key.referenced_columns.iter_mut().for_each(|id| *id = other.column_id(*id));
 
-    let roles = draft.roles(database_of(draft.target, referenced.schema_id).unwrap_or_default());
+    let roles = draft.roles(draft.target.database_of(referenced.schema_id).unwrap_or_default());
     let positions = referenced.positions_of_ids(&key.referenced_columns);
     roles.require_on_columns(&referenced, &positions, Privileges::REFERENCES)?;
 

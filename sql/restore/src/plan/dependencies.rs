@@ -9,8 +9,7 @@ use sql_catalog::dependency::{Edge, Part};
 use sql_catalog::{Descriptor, FIRST_USER_ID, TableDescriptor, TypeDefinition};
 use sql_error::{SqlError, code};
 
-use super::draft::{Draft, contents_of, database_of, describe, is_relation};
-use crate::ids::defined_ids;
+use super::draft::{Draft, contents_of, describe, is_relation};
 use crate::request::{
     SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINES, SKIP_SEQUENCE_OWNERS, SKIP_SEQUENCES, SKIP_VIEWS, Selection,
 };
@@ -64,10 +63,10 @@ fn add_supporting_objects(draft: &mut Draft<'_>) -> Result<BTreeSet<u32>, SqlErr
 
     // A `regtype` constant may name an array type, which has no descriptor of its own.
     let mut supporting = BTreeMap::new();
-    for database in BTreeSet::from_iter(draft.objects.keys().filter_map(|id| database_of(source, *id))) {
+    for database in BTreeSet::from_iter(draft.objects.keys().filter_map(|id| source.database_of(*id))) {
         let others = contents_of(source, database).filter(|id| !is_relation(source, *id) || draft.can_bring(*id));
         for object in others.filter_map(|id| source.descriptor(id)) {
-            supporting.extend(defined_ids(&object).into_iter().map(|id| (id, object.id())));
+            supporting.extend(object.defined_ids().into_iter().map(|id| (id, object.id())));
         }
     }
 
@@ -135,7 +134,7 @@ fn is_cut(draft: &Draft<'_>, object: &Descriptor, edge: &Edge) -> bool {
 
 /// Skips the objects and parts that lack a dependency. Returns whether there were any, since others may depend on them.
 fn skip_unsatisfied(draft: &mut Draft<'_>) -> Result<bool, SqlError> {
-    let restored = BTreeSet::from_iter(draft.objects.values().flat_map(defined_ids));
+    let restored = BTreeSet::from_iter(draft.objects.values().flat_map(Descriptor::defined_ids));
     let is_missing = |edge: &Edge| {
         let id = edge.referenced.descriptor;
         id >= FIRST_USER_ID && !restored.contains(&id) && !draft.ids.objects.contains_key(&id)
@@ -187,7 +186,7 @@ fn remove(object: &mut Descriptor, part: Part, lacks_routine: bool) -> Option<Sk
         Descriptor::Table(view) if view.kind().has_query() && matches!(part, Part::Rule | Part::Column(_)) => {
             return Some(Skip { part: None, option: SKIP_VIEWS });
         }
-        Descriptor::Routine(_) => return Some(Skip { part: None, option: SKIP_ROUTINES }),
+        Descriptor::Routine(_) | Descriptor::Cast(_) => return Some(Skip { part: None, option: SKIP_ROUTINES }),
         Descriptor::Table(table) => remove_table_part(table, part, of_expression)?,
         Descriptor::Sequence(sequence) => {
             sequence.owned_by.take()?;

@@ -105,7 +105,7 @@ impl<'a> Draft<'a> {
         let mut databases: BTreeMap<u32, Vec<&Descriptor>> = BTreeMap::new();
         if matches!(self.request.selection, Selection::Relations(_)) {
             for (id, object) in self.objects.iter().filter(|(id, _)| is_relation(self.source, **id)) {
-                databases.entry(database_of(self.source, *id).unwrap_or_default()).or_default().push(object);
+                databases.entry(self.source.database_of(*id).unwrap_or_default()).or_default().push(object);
             }
         }
         databases
@@ -136,16 +136,10 @@ pub(super) fn selected_objects(source: &Catalog, selection: &Selection) -> BTree
     }
 }
 
-/// A database's schemas, each followed by its objects. Temporary ones are left out.
+/// A database's objects, each schema followed by its own. Temporary ones are left out.
 pub(super) fn contents_of(catalog: &Catalog, database_id: u32) -> impl Iterator<Item = u32> {
-    let schemas =
-        catalog.schemas().filter(move |schema| schema.database_id == database_id && !catalog.is_temporary(schema.id));
-    schemas.flat_map(|schema| std::iter::once(schema.id).chain(catalog.contents_of(schema.id)))
-}
-
-/// The database of a schema, or of an object in one.
-pub(super) fn database_of(catalog: &Catalog, id: u32) -> Option<u32> {
-    Some(catalog.schema_by_id(catalog.descriptor(id)?.schema_id().unwrap_or(id))?.database_id)
+    let children = catalog.contents_of(database_id).filter(|id| !catalog.is_temporary(*id));
+    children.flat_map(|id| std::iter::once(id).chain(catalog.contents_of(id)))
 }
 
 pub(super) fn is_relation(catalog: &Catalog, id: u32) -> bool {
@@ -163,5 +157,5 @@ pub(super) fn needs_of(catalog: &Catalog, database_id: u32) -> Needs {
 
 /// An object's kind and name, for a message.
 pub(super) fn describe(object: &Descriptor) -> String {
-    object.securable().map_or_else(|| "a role".to_owned(), |object| format!("{} \"{}\"", object.word, object.name))
+    object.header().to_string()
 }

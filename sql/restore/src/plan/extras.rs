@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use sql_catalog::dependency::{ObjectAddress, Part};
-use sql_catalog::{Catalog, Descriptor, ParameterMode, RoutineDescriptor};
+use sql_catalog::{CastDescriptor, Catalog, Descriptor, ParameterMode, RoutineDescriptor};
 
-use super::draft::{Draft, database_of, describe, is_relation, needs_of};
+use super::draft::{Draft, describe, is_relation, needs_of};
 use super::matching::has_same_meaning;
 use crate::request::{
     REHEARSAL, SCHEMA_ONLY, SKIP_FOREIGN_KEYS, SKIP_POLICIES, SKIP_ROUTINES, SKIP_SEQUENCES, SKIP_VIEWS,
@@ -70,7 +70,7 @@ impl Extras {
             }
 
             let option = if draft.source.sequence(id).is_some() { SKIP_SEQUENCES } else { SKIP_VIEWS };
-            if draft.source.routine(id).is_some_and(|routine| may_disturb(draft, routine, of_restored.contains(&id))) {
+            if may_disturb(draft, id, of_restored.contains(&id)) {
                 self.leave_out(draft, ObjectAddress::whole(id), "it could change the meaning of existing calls");
             } else if !is_relation(draft.source, id) || (draft.can_bring(id) && !draft.request.has(option)) {
                 self.wanted.insert(Extra::Object(id));
@@ -95,11 +95,11 @@ impl Extras {
             for dependent in source.edges_to(id).into_iter().map(|edge| edge.dependent) {
                 let holder = dependent.descriptor;
                 let is_view = source.table(holder).is_some_and(|table| table.kind().has_query());
-                let is_whole = is_view || source.routine(holder).is_some();
+                let is_whole = is_view || is_routine_or_cast(source, holder);
                 let dependent = if is_whole { ObjectAddress::whole(holder) } else { dependent };
                 if draft.selected.contains(&holder)
                     || follows_parent(draft, dependent)
-                    || database_of(source, holder) != Some(database_id)
+                    || source.database_of(holder) != Some(database_id)
                     || !seen.insert(dependent)
                 {
                     continue;
@@ -140,18 +140,23 @@ fn follows_parent(draft: &Draft<'_>, part: ObjectAddress) -> bool {
 
 /// Whether a routine may have been replaced or dropped on purpose, so that its return would break other code.
 /// `is_for_restored` is false if only routines that still exist lead to it.
-fn may_disturb(draft: &Draft<'_>, routine: &RoutineDescriptor, is_for_restored: bool) -> bool {
-    if let Some(cast) = routine.as_cast() {
+fn may_disturb(draft: &Draft<'_>, id: u32, is_for_restored: bool) -> bool {
+    if let Some(cast) = draft.source.get::<CastDescriptor>(id) {
         let types = [cast.source, cast.target].map(|ty| draft.ids.pg_type(ty).user_oid());
         return !is_for_restored && types.into_iter().flatten().all(|id| draft.target.type_by_id(id).is_some());
     }
 
+    let Some(routine) = draft.source.routine(id) else { return false };
     let is_flexible = |routine: &RoutineDescriptor| {
         routine.inputs().any(|input| input.default.is_some() || input.mode == ParameterMode::Variadic)
     };
     let mut overloads = draft.target.overloads_of(&[draft.ids.object(routine.schema_id)], routine);
     overloads.retain(|other| draft.ids.objects.values().all(|id| *id != other.id));
     overloads.into_iter().any(|other| !is_for_restored || is_flexible(other) || is_flexible(routine))
+}
+
+fn is_routine_or_cast(catalog: &Catalog, id: u32) -> bool {
+    catalog.routine(id).is_some() || catalog.get::<CastDescriptor>(id).is_some()
 }
 
 /// Why the tables of a database get none of their dependents back.
@@ -175,7 +180,7 @@ fn obstacle(draft: &Draft<'_>, dependent: ObjectAddress) -> Option<String> {
         (Some(_), Part::Policy(_)) => SKIP_POLICIES,
         (_, Part::Whole) if draft.ids.objects.contains_key(&holder) => return Some("it exists".to_owned()),
         (Some(view), _) if view.is_plain_view() => SKIP_VIEWS,
-        (None, _) if draft.source.routine(holder).is_some() => SKIP_ROUTINES,
+        (None, _) if is_routine_or_cast(draft.source, holder) => SKIP_ROUTINES,
         _ => return Some("it depends on a restored relation, but was not selected".to_owned()),
     };
 
@@ -184,7 +189,7 @@ fn obstacle(draft: &Draft<'_>, dependent: ObjectAddress) -> Option<String> {
     }
     if dependent.part == Part::Whole {
         let object = draft.source.descriptor(holder)?;
-        let owner = draft.ids.roles.get(&object.securable()?.owner).copied().unwrap_or(draft.ids.unused);
+        let owner = draft.ids.roles.get(&object.header().owner?).copied().unwrap_or(draft.ids.unused);
         if !draft.roles(0).has(owner) {
             return Some("another role owns it".to_owned());
         }
@@ -199,7 +204,7 @@ fn obstacle(draft: &Draft<'_>, dependent: ObjectAddress) -> Option<String> {
 }
 
 fn describe_part(source: &Catalog, object: ObjectAddress) -> String {
-    if let Some(cast) = source.routine(object.descriptor).and_then(|routine| routine.as_cast()) {
+    if let Some(cast) = source.get::<CastDescriptor>(object.descriptor) {
         let [from, to] = [cast.source, cast.target]
             .map(|ty| source.type_by_id(ty.oid()).map_or_else(|| ty.to_string(), |own| own.name.clone()));
         return format!("the cast from {from} to {to}");

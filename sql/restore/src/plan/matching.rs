@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::{Descriptor, RelationRef, RoutineDescriptor, RoutineVolatility, TypeDefinition, TypeDescriptor};
+use sql_catalog::{
+    Descriptor, Header, Parent, RelationRef, RoutineDescriptor, RoutineVolatility, TypeDefinition, TypeDescriptor,
+};
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 
-use super::draft::{Counterpart, Draft, contents_of, database_of, describe};
+use super::draft::{Counterpart, Draft, contents_of, describe};
 use crate::request::{SKIP_ROUTINES, Selection};
 
 /// Adds the existing objects to the draft's OID map.
@@ -30,7 +32,7 @@ pub(super) fn match_existing(draft: &mut Draft<'_>) -> Result<(), SqlError> {
         }
         Selection::Databases(_) => {}
         Selection::Relations(ids) => {
-            let databases = BTreeSet::from_iter(ids.iter().filter_map(|id| database_of(source, *id)));
+            let databases = BTreeSet::from_iter(ids.iter().filter_map(|id| source.database_of(*id)));
             for database in databases.into_iter().filter_map(|id| source.database_by_id(id)) {
                 let name = request.into_database.as_ref().unwrap_or(&database.name);
                 let existing = target.database(name).ok_or_else(|| {
@@ -49,7 +51,7 @@ fn require_empty_cluster(draft: &Draft<'_>) -> Result<(), SqlError> {
     let target = draft.target;
     for database in target.databases() {
         let mut objects = contents_of(target, database.id).filter_map(|id| target.descriptor(id));
-        if let Some(object) = objects.find(|object| object.schema_id().is_some()) {
+        if let Some(object) = objects.find(|object| !matches!(object, Descriptor::Schema(_))) {
             let message = format!(
                 "a cluster restore needs an empty cluster, but database \"{}\" has {}",
                 database.name,
@@ -97,13 +99,19 @@ fn match_database(draft: &mut Draft<'_>, old_id: u32, new_id: u32) {
                 ids.objects.extend(existing.into_iter().flat_map(|new| type_ids(&old, new)));
             }
             (Some(schema), Descriptor::Routine(old)) => routines.push((schema, old)),
-            (Some(schema), relation) => {
-                let existing = relation.securable().and_then(|old| target.relation(schema, old.name));
+            (Some(schema), relation @ (Descriptor::Table(_) | Descriptor::Sequence(_))) => {
+                let existing = target.relation(schema, relation.header().name);
                 if let Some(RelationRef::Table(new) | RelationRef::Sequence(new)) = existing {
                     ids.namesakes.insert(id, new);
                 }
             }
-            (None, _) => {}
+            (schema, other) => {
+                let Header { kind, name, parent, .. } = other.header();
+                let parent = if parent == Parent::Database(old_id) { Some(new_id) } else { schema };
+                ids.objects.extend(
+                    parent.and_then(|parent| target.object_named(parent, kind.word, name)).map(|new| (id, new.id)),
+                );
+            }
         }
     }
 
@@ -210,6 +218,7 @@ fn type_ids(old: &TypeDescriptor, new: &TypeDescriptor) -> Vec<(u32, u32)> {
 pub(super) fn has_same_meaning(old: &Descriptor, new: &Descriptor) -> bool {
     match (old, new) {
         (Descriptor::Routine(old), Descriptor::Routine(new)) => old.computes_same_as(new) && old.result == new.result,
+        (Descriptor::Cast(old), Descriptor::Cast(new)) => old.function == new.function,
         (Descriptor::Object(old), Descriptor::Object(new)) => old.definition == new.definition,
         (Descriptor::Type(old), Descriptor::Type(new)) => {
             type_difference(old, new).is_none() && old.stored_definitions().eq(new.stored_definitions())

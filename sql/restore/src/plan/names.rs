@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_catalog::{Catalog, Descriptor, TableDescriptor};
+use sql_catalog::{Catalog, Descriptor, Header, TableDescriptor};
 use sql_context::names::{generated_name, truncated};
 use sql_error::{SqlError, code};
 
@@ -26,11 +26,8 @@ pub(super) fn assign(
         }
         Selection::Cluster => None,
     };
-    match (&mut *object, new_name) {
-        (Descriptor::Database(database), Some(name)) => database.name.clone_from(name),
-        (Descriptor::Table(table), Some(name)) => table.name.clone_from(name),
-        (Descriptor::Sequence(sequence), Some(name)) => sequence.name.clone_from(name),
-        _ => {}
+    if let Some((name, new_name)) = object.header_mut().name.zip(new_name) {
+        name.clone_from(new_name);
     }
 
     if matches!(request.selection, Selection::Relations(_)) {
@@ -96,19 +93,19 @@ fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
     const OTHER_DATABASE: &str = "Restore into another database with the option into_db.";
     const OTHER_NAME: &str = "Drop or rename it, or use the option new_table_name or into_db.";
 
+    let Header { id, kind, name, parent, .. } = object.header();
+    let database = || catalog.database_of(parent.id()?);
+    let has_namesake =
+        || parent.id().and_then(|parent| catalog.object_named(parent, kind.word, name)).is_some_and(|old| old.id != id);
+
     let (code, hint) = match object {
         Descriptor::Database(new) if catalog.database(&new.name).is_some_and(|old| old.id != new.id) => {
             (code::DUPLICATE_DATABASE, "Drop or rename it, or use the option new_db_name.")
         }
-        Descriptor::Schema(new) if catalog.schema(new.database_id, &new.name).is_some_and(|old| old.id != new.id) => {
-            (code::DUPLICATE_SCHEMA, OTHER_DATABASE)
-        }
+        Descriptor::Schema(_) if has_namesake() => (code::DUPLICATE_SCHEMA, OTHER_DATABASE),
         Descriptor::Table(new) if is_taken(catalog, new.schema_id, &new.name) => (code::DUPLICATE_TABLE, OTHER_NAME),
         Descriptor::Sequence(new) if catalog.relation(new.schema_id, &new.name).is_some() => {
             (code::DUPLICATE_TABLE, OTHER_NAME)
-        }
-        Descriptor::Object(new) if catalog.object_in(new.schema_id, new.class(), &new.name).is_some() => {
-            (code::DUPLICATE_OBJECT, OTHER_DATABASE)
         }
         Descriptor::Type(new)
             if catalog.type_in(new.schema_id, &new.name).is_some()
@@ -121,13 +118,16 @@ fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
         {
             (code::DUPLICATE_FUNCTION, OTHER_DATABASE)
         }
-        Descriptor::Extension(new)
-            if catalog
-                .schema_by_id(new.schema_id)
-                .is_some_and(|schema| catalog.extension(schema.database_id, &new.name).is_some()) =>
+        Descriptor::Extension(new) if database().is_some_and(|id| catalog.extension(id, &new.name).is_some()) => {
+            (code::DUPLICATE_OBJECT, OTHER_DATABASE)
+        }
+        Descriptor::Cast(new)
+            if database().is_some_and(|id| catalog.user_cast(id, new.source, new.target).is_some()) =>
         {
             (code::DUPLICATE_OBJECT, OTHER_DATABASE)
         }
+        Descriptor::Table(_) | Descriptor::Sequence(_) | Descriptor::Type(_) | Descriptor::Routine(_) => return Ok(()),
+        _ if has_namesake() => (code::DUPLICATE_OBJECT, OTHER_DATABASE),
         _ => return Ok(()),
     };
     Err(SqlError::new(code, format!("{} already exists", describe(object))).hint(hint))

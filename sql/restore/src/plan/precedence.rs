@@ -1,7 +1,9 @@
 //! Subjects restored objects to the rules for names between roles. See [`sql_catalog::NameRules`].
 
 use sql_bind::index_functions::{Reachable, frozen_scope};
-use sql_catalog::{Catalog, DATABASE_OWNER_OID, Descriptor, IndexScope, NamedObject};
+use sql_catalog::{
+    CastDescriptor, Catalog, DATABASE_OWNER_OID, Descriptor, IndexScope, NamedObject, RoutineDescriptor,
+};
 
 use super::draft::Draft;
 
@@ -47,7 +49,9 @@ impl Precedence {
 
         let version = Some(NamedObject::RULES_VERSION);
         match object {
-            Descriptor::Routine(own) => own.times.get_or_insert_default().named_ns = self.named_ns,
+            Descriptor::Routine(RoutineDescriptor { times, .. }) | Descriptor::Cast(CastDescriptor { times, .. }) => {
+                times.get_or_insert_default().named_ns = self.named_ns
+            }
             Descriptor::Table(own) => own.named_at_version = version,
             Descriptor::Type(own) => own.named_at_version = version,
             Descriptor::Object(own) => own.named_at_version = version,

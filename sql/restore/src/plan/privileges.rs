@@ -12,7 +12,7 @@ use sql_catalog::{
 use sql_context::settings::{definition, names_user};
 use sql_error::{SqlError, code};
 
-use super::draft::{Draft, database_of, describe};
+use super::draft::{Draft, describe};
 use crate::request::{SKIP_ROLES, Selection};
 
 /// Checks the role attributes that this kind of restore needs.
@@ -44,8 +44,8 @@ pub(super) fn check_objects(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result
         }
 
         let parent = match object {
-            Descriptor::Schema(_) | Descriptor::Extension(_) => database_of(draft.source, object.id()),
-            _ => object.schema_id(),
+            Descriptor::Extension(_) => draft.source.database_of(object.id()),
+            _ => object.header().parent.id(),
         };
         parent.map_or(Ok(()), |parent| require(draft, parent, Privileges::CREATE))?;
         require_roles(draft, object)?;
@@ -63,7 +63,7 @@ pub(super) fn check_objects(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result
 /// Requires one of these privileges on the existing counterpart of an object, if it has one.
 fn require(draft: &Draft<'_>, id: u32, any: Privileges) -> Result<(), SqlError> {
     let Some(existing) = draft.existing(id) else { return Ok(()) };
-    let database_id = database_of(draft.target, existing.id()).unwrap_or(existing.id());
+    let database_id = draft.target.database_of(existing.id()).unwrap_or(existing.id());
     let roles = draft.roles(database_id);
 
     if let Some(database) = draft.target.database_by_id(database_id) {
@@ -89,7 +89,7 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
     let may_act_for = |role: u32| role != missing && roles.has(role);
     let is_complete = |item: &AclItem| item.grantee != missing && item.grantor != missing;
 
-    if object.securable().is_some_and(|new| !may_act_for(new.owner)) && !has_standard_owner(catalog, object) {
+    if object.header().owner.is_some_and(|owner| !may_act_for(owner)) && !has_standard_owner(catalog, object) {
         take_over(draft, object);
     }
     object.acls_mut().into_iter().flat_map(|acl| &mut acl.0).for_each(|items| items.retain(is_complete));
@@ -242,11 +242,11 @@ fn superuser_feature(object: &Descriptor) -> Option<String> {
         Descriptor::Extension(extension) if !Extension::named(&extension.name).is_some_and(Extension::is_trusted) => {
             Some("is not trusted".to_owned())
         }
-        Descriptor::Routine(routine) if routine.as_cast().is_some() => Some("applies to all roles".to_owned()),
+        Descriptor::Cast(_) => Some("applies to all roles".to_owned()),
         Descriptor::Routine(routine) if routine.hints.is_leakproof => Some("is LEAKPROOF".to_owned()),
         Descriptor::Routine(routine) => restricted(&routine.settings),
         Descriptor::Table(table) if table.skips_foreign_keys => Some("has its foreign keys disabled".to_owned()),
         Descriptor::Table(table) => table.columns.iter().find_map(|column| restricted(&column.function_settings)),
-        _ => None,
+        other => other.header().kind.needs_superuser.then(|| "needs a superuser as its owner".to_owned()),
     }
 }

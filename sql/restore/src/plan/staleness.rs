@@ -8,11 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_backup::Needs;
 use sql_bind::index_functions::Reachable;
 use sql_catalog::definition::{Callee, Constant, NodeKind, StoredDefinition, Tree};
-use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, RoutineVolatility, Table, TableDescriptor};
+use sql_catalog::{
+    Acl, CastDescriptor, Catalog, ColumnDescriptor, Descriptor, RoutineDescriptor, RoutineVolatility, Table,
+    TableDescriptor,
+};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
-use super::draft::{Draft, database_of, describe, is_relation, needs_of};
+use super::draft::{Draft, describe, is_relation, needs_of};
 use super::matching::has_same_meaning;
 
 /// All OIDs are this cluster's.
@@ -143,8 +146,7 @@ impl Comparison<'_> {
     fn may_read_tables(&self, schema_id: u32, old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
         let reads = |catalog: &Catalog, needs: &Needs, schema_id: u32, column: &ColumnDescriptor| {
             let needed = column.generated.as_ref().map(|stored| needs.of_expression(schema_id, stored, &[]));
-            let is_dynamic =
-                |id: u32| catalog.routine(id).is_some_and(|own| own.body.to_lowercase().contains("execute"));
+            let is_dynamic = |id: u32| catalog.routine(id).is_some_and(|own| needs.has_dynamic_sql(own));
             needed.into_iter().flatten().any(|id| is_relation(catalog, id) || is_dynamic(id))
         };
         new.called_functions().next().is_some()
@@ -200,17 +202,17 @@ impl Comparison<'_> {
         let is_trusted = |owner: u32| {
             draft.trusts(owner)
                 || draft.ids.roles.get(&table.owner) == Some(&owner)
-                || former.iter().filter_map(Descriptor::securable).any(|object| object.owner == owner)
+                || former.iter().any(|object| object.header().owner == Some(owner))
         };
 
         // Without connections, no checksum tells a later attempt that it has changed again.
         let is_unguarded = is_stored && draft.request.connections.is_none();
         let gated = "Its results can be recomputed once the upgrade is finalized.";
         let detail = match changed {
-            Descriptor::Routine(routine) if !is_trusted(routine.owner) => {
+            Descriptor::Routine(_) | Descriptor::Cast(_) if !changed.header().owner.is_some_and(is_trusted) => {
                 "It has another owner, and would run as the table's."
             }
-            Descriptor::Routine(_) if is_unguarded => gated,
+            Descriptor::Routine(_) | Descriptor::Cast(_) if is_unguarded => gated,
             Descriptor::Object(object) if is_unguarded && former.iter().any(|old| old.id() == object.id) => gated,
             _ => return Ok(()),
         };
@@ -224,16 +226,16 @@ impl Comparison<'_> {
     fn check_existing_indexes(&self, database_id: u32) -> Result<(), SqlError> {
         let target = self.draft.target;
         let is_affected = |table: &Table, column: &ColumnDescriptor| {
-            let mut added = Reachable::of(self.after, column).functions;
-            added.retain(|id, _| target.routine(*id).is_none());
+            let mut added = Vec::from_iter(Reachable::of(self.after, column).executed());
+            added.retain(|id| target.header(*id).is_none());
             column.generated.as_ref().filter(|_| !added.is_empty()).is_some_and(|expression| {
                 let needed = self.new_needs.of_expression(table.schema_id, expression, &column.function_settings);
-                added.keys().any(|id| needed.contains(id))
+                added.iter().any(|id| needed.contains(id))
             })
         };
 
         for table in target.tables_with_function_indexes() {
-            if database_of(target, table.schema_id) == Some(database_id)
+            if target.database_of(table.schema_id) == Some(database_id)
                 && table.function_index_columns().any(|column| is_affected(table, column))
             {
                 let message =
@@ -255,9 +257,11 @@ fn definitions(catalog: &Catalog, ids: BTreeSet<u32>) -> BTreeMap<u32, Descripto
 /// Grants and comments may change while a restore runs.
 fn without_annotations(mut object: Descriptor) -> Descriptor {
     object.acls_mut().into_iter().for_each(|acl| *acl = Acl::default());
-    if let Descriptor::Routine(routine) = &mut object {
-        routine.comment = None;
-        routine.times = None;
+    if let Descriptor::Routine(RoutineDescriptor { comment, times, .. })
+    | Descriptor::Cast(CastDescriptor { comment, times, .. }) = &mut object
+    {
+        *comment = None;
+        *times = None;
     }
     object
 }

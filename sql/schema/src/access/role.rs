@@ -15,7 +15,7 @@ use crate::access::membership::{grant_roles, grant_to_creator, has_attribute};
 use crate::access::password::Verifier;
 use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
-use crate::objects::ownership::{objects_in, role_of};
+use crate::objects::ownership::role_of;
 use crate::objects::schema::{database_named, database_to_change};
 use crate::setting_value::{change_settings, dotted_name, parse_connection_limit};
 
@@ -25,7 +25,7 @@ const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
 const LISTED_MAX: usize = 100;
 
 /// Requires CREATEROLE, or SUPERUSER if the target role is a superuser.
-fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
+pub(crate) fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
     if role.is_superuser {
         ddl.roles().require_superuser(&format!("{verb} superusers"))?;
     }
@@ -37,7 +37,7 @@ fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result
 }
 
 /// Locks a role and returns a copy.
-async fn role_to_change(ddl: &mut Ddl<'_>, role: &Owner) -> Result<RoleDescriptor, SqlError> {
+pub(crate) async fn role_to_change(ddl: &mut Ddl<'_>, role: &Owner) -> Result<RoleDescriptor, SqlError> {
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let role = RoleDescriptor::clone(&*role_of(ddl, role)?);
     check_role_name(&role.name).map(|()| role)
@@ -150,12 +150,6 @@ pub(crate) async fn rename_role(ddl: &mut Ddl<'_>, role: &Owner, name: String) -
     ddl.put_descriptor(Descriptor::Role(RoleDescriptor { name, ..role })).await.and(done("ALTER ROLE"))
 }
 
-pub(crate) async fn comment_on_role(ddl: &mut Ddl<'_>, name: &Ident, comment: Option<String>) -> Result<(), SqlError> {
-    let role = role_to_change(ddl, &Owner::Ident(name.clone())).await?;
-    require_to_manage(ddl, &role, "comment on")?;
-    ddl.put_descriptor(Descriptor::Role(RoleDescriptor { comment, ..role })).await
-}
-
 pub(crate) async fn drop_roles(ddl: &mut Ddl<'_>, roles: &[Owner], if_exists: bool) -> Result<CommandTag, SqlError> {
     require_to_manage(ddl, &RoleDescriptor::default(), "drop")?;
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
@@ -184,11 +178,10 @@ fn uses_of_role(ddl: &Ddl<'_>, mut object: Descriptor, role: u32) -> Vec<String>
     let granted = built_in.0.iter().filter(|(_, acl)| acl.mentions(role)).take(LISTED_MAX);
     let mut lines = Vec::from_iter(granted.map(|(own, _)| format!("privileges for {}", own.describe(&ddl.context()))));
 
-    if object.named_roles().contains(&role)
-        && let Some(object) = object.securable()
-    {
-        let relation = if object.owner == role { "owner of" } else { "privileges for" };
-        lines.push(format!("{relation} {} {}", object.word, object.name));
+    if object.named_roles().contains(&role) {
+        let header = object.header();
+        let relation = if header.owner == Some(role) { "owner of" } else { "privileges for" };
+        lines.push(format!("{relation} {} {}", header.kind.word, header.name).trim_end().to_owned());
     }
     lines
 }
@@ -207,7 +200,7 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
     for database in ddl.catalog().databases() {
         ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
         let catalog = ddl.catalog();
-        let all = objects_in(&catalog, database.id).chain([database.id]).filter_map(|id| catalog.descriptor(id));
+        let all = catalog.objects_in(database.id).chain([database.id]).filter_map(|id| catalog.descriptor(id));
         let place =
             if database.id == session.database_id { String::new() } else { format!(" in database {}", database.name) };
         lines.extend(all.flat_map(|object| uses_of_role(ddl, object, role.id)).map(|line| line + &place));

@@ -128,7 +128,7 @@ impl Dependencies {
         for (position, value) in rules.predicates.iter().chain(&rules.index_expressions) {
             let column = &table.columns[*position];
             if table.indexes.iter().any(|index| index.needs_column(column.id)) {
-                analysis.found.objects.extend(Reachable::of(context.catalog, column).functions.into_keys());
+                analysis.found.objects.extend(Reachable::of(context.catalog, column).executed());
                 analysis.expression(value, Usage::Index);
             }
         }

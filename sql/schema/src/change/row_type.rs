@@ -6,7 +6,7 @@
 use kv_types::version::Feature;
 use sql_catalog::definition::{Constant, NodeKind};
 use sql_catalog::dependency::Part;
-use sql_catalog::{Catalog, Descriptor, LockMode, RoutineDescriptor, TableDescriptor};
+use sql_catalog::{Catalog, Descriptor, LockMode, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
@@ -26,12 +26,12 @@ pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result
         refuse_temporary(&catalog, object)?;
     }
 
-    if matches!(object, Descriptor::Routine(routine) if has_temporary_signature(&catalog, routine)) {
+    if has_temporary_signature(&catalog, object) {
         ddl.node.cluster.require(TEMPORARY_SIGNATURES)?;
     } else if !ends_with_session(&catalog, object) {
         let edges = object.edges();
         let mut routines = edges.iter().filter_map(|edge| catalog.routine(edge.referenced.descriptor));
-        if routines.any(|routine| has_temporary_signature(&catalog, routine)) {
+        if routines.any(|routine| uses_temporary_rows(&catalog, routine.schema_id, routine.row_relations())) {
             return Err(SqlError::unsupported("using a routine of a temporary row type in a permanent object"));
         }
     }
@@ -65,10 +65,7 @@ fn names_row_type(object: &Descriptor) -> bool {
     let declares = match object {
         Descriptor::Table(table) => table.columns.iter().any(|column| is_of_relation(column.ty)),
         Descriptor::Type(ty) => ty.parts().any(|id| PgType::relation_of_oid(id).is_some()),
-        Descriptor::Routine(routine) => {
-            routine.types().any(|ty| ty.pg_type().is_array() && is_of_relation(ty.pg_type()))
-        }
-        _ => false,
+        other => other.signature_types().into_iter().any(|ty| ty.is_array() && is_of_relation(ty)),
     };
 
     let mut nodes =
@@ -82,14 +79,17 @@ fn names_row_type(object: &Descriptor) -> bool {
 
 /// Whether an object is dropped when a session ends. Backups and copies of the database leave it out.
 pub(crate) fn ends_with_session(catalog: &Catalog, object: &Descriptor) -> bool {
-    catalog.is_temporary(object.schema_id().unwrap_or(object.id()))
-        || matches!(object, Descriptor::Routine(routine) if has_temporary_signature(catalog, routine))
+    catalog.is_temporary(object.schema_id().unwrap_or(object.id())) || has_temporary_signature(catalog, object)
 }
 
-/// Whether a routine in a permanent schema takes or returns rows of a temporary table.
-fn has_temporary_signature(catalog: &Catalog, routine: &RoutineDescriptor) -> bool {
+/// Whether a routine or a cast in a permanent schema takes or returns rows of a temporary table.
+fn has_temporary_signature(catalog: &Catalog, object: &Descriptor) -> bool {
+    object.schema_id().is_some_and(|schema_id| uses_temporary_rows(catalog, schema_id, object.row_relations()))
+}
+
+fn uses_temporary_rows(catalog: &Catalog, schema_id: u32, mut relations: impl Iterator<Item = u32>) -> bool {
     let is_temporary = |id: u32| catalog.table(id).is_some_and(|table| catalog.is_temporary(table.schema_id));
-    !catalog.is_temporary(routine.schema_id) && routine.row_relations().any(is_temporary)
+    !catalog.is_temporary(schema_id) && relations.any(is_temporary)
 }
 
 /// An object that outlasts the session would lose a part of its definition.

@@ -43,7 +43,11 @@ pub(super) async fn submit(
 
     // These locks wait for uncommitted changes. Later ones find the reservation.
     let transaction = ddl.host.transaction();
-    let is_redefinable = |id: &u32| after.routine(*id).is_some() || after.object(*id).is_some();
+    let is_redefinable = |id: &u32| {
+        after.routine(*id).is_some()
+            || after.object(*id).is_some()
+            || after.get::<sql_catalog::CastDescriptor>(*id).is_some()
+    };
     let redefinable = Vec::from_iter(dependencies.objects.iter().copied().filter(is_redefinable));
     Box::pin(ddl.state()?.writer.keep_unchanged(&transaction, &redefinable)).await?;
 

@@ -15,7 +15,7 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::databases::template::{TEMPLATES, Template};
 use crate::definitions::functions;
 use crate::objects::dependents::delete;
-use crate::objects::ownership::{is_role, objects_in, own_role, put_with_owner};
+use crate::objects::ownership::own_role;
 use crate::objects::schema::{database_named, database_to_change};
 use crate::placement::region::database::create_regions;
 use crate::routines::attributes::parse_flag;
@@ -90,38 +90,29 @@ pub(crate) async fn create_database(
     done("CREATE DATABASE")
 }
 
-pub(crate) async fn set_database_owner(
-    ddl: &mut Ddl<'_>,
-    name: &ast::Ident,
-    owner: &ast::Owner,
-) -> Result<CommandTag, SqlError> {
-    ddl.begin_ddl_of(CatalogPart::Databases).await?;
-    if is_role(ddl, owner, database_named(ddl, &normalize(name))?.owner) {
-        return done("ALTER DATABASE");
+/// `action` completes "permission denied to … database".
+pub(crate) fn require_createdb(ddl: &Ddl<'_>, action: &str) -> Result<(), SqlError> {
+    match has_attribute(ddl, |role| role.creates_databases) {
+        true => Ok(()),
+        false => Err(SqlError::denied(format!("permission denied to {action} database"))),
     }
-
-    let (database, owner) = (database_to_change(ddl, name).await?, own_role(ddl, owner)?);
-    if !has_attribute(ddl, |role| role.creates_databases) {
-        return Err(SqlError::denied("permission denied to change owner of database"));
-    }
-
-    put_with_owner(ddl, Descriptor::Database(database), owner).await.and(done("ALTER DATABASE"))
 }
 
-pub(crate) async fn rename_database(ddl: &mut Ddl<'_>, old: &ast::Ident, name: String) -> Result<CommandTag, SqlError> {
-    let database = database_to_change(ddl, old).await?;
-    if !has_attribute(ddl, |role| role.creates_databases) {
-        return Err(SqlError::denied("permission denied to rename database"));
-    }
-    if ddl.catalog().database(&name).is_some() {
+/// Checks a database's new name, and waits for its sessions to end.
+pub(crate) async fn prepare_rename(
+    ddl: &mut Ddl<'_>,
+    database: &DatabaseDescriptor,
+    name: &str,
+) -> Result<(), SqlError> {
+    require_createdb(ddl, "rename")?;
+    if ddl.catalog().database(name).is_some() {
         return Err(SqlError::new(code::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
     }
     if database.id == ddl.activity.database_id {
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
     }
 
-    wait_until_unused(ddl, &database, false).await?;
-    ddl.put_descriptor(Descriptor::Database(DatabaseDescriptor { name, ..database })).await.and(done("ALTER DATABASE"))
+    wait_until_unused(ddl, database, false).await
 }
 
 pub(crate) async fn alter_database(
@@ -193,7 +184,7 @@ pub(crate) async fn drop_database(
     wait_until_unused(ddl, &database, force).await?;
     ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
     // Dependencies do not cross databases.
-    let objects = Vec::from_iter(objects_in(&ddl.catalog(), database.id));
+    let objects = Vec::from_iter(ddl.catalog().objects_in(database.id));
     ddl.lock_tables(&objects, ddl.lock_mode).await?;
     for id in objects {
         delete(ddl, id).await?;

@@ -19,7 +19,6 @@ use sqlparser::ast;
 
 use crate::change::residency::place_new_indexes;
 use crate::context::Ddl;
-use crate::objects::ownership::objects_in;
 use crate::placement::region::database::create_regions;
 
 pub(crate) const TEMPLATES: Feature = Feature::catalog_v5("a template database");
@@ -59,13 +58,14 @@ impl Template {
 
     fn read(catalog: &Catalog, name: &str) -> Option<Template> {
         let database = DatabaseDescriptor::clone(catalog.database(name)?);
-        let mut objects = Vec::from_iter(objects_in(catalog, database.id).filter_map(|id| catalog.descriptor(id)));
+        let mut objects = Vec::from_iter(catalog.objects_in(database.id).filter_map(|id| catalog.descriptor(id)));
         objects.retain(|object| !crate::change::row_type::ends_with_session(catalog, object));
         objects.sort_by_key(|object| match object {
             Descriptor::Schema(_) => 0,
             Descriptor::Table(_) => 2,
             Descriptor::Sequence(_) => 3,
-            _ => 1,
+            Descriptor::Type(_) | Descriptor::Routine(_) | Descriptor::Object(_) | Descriptor::Extension(_) => 1,
+            _ => 4,
         });
         Some(Template { database, objects })
     }

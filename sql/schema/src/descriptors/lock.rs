@@ -157,11 +157,10 @@ impl Ddl<'_> {
 
 /// Protects the objects that unpublished definitions need. The dependency graph has only public ones.
 fn refuse_if_job_uses(catalog: &Catalog, id: u32) -> Result<(), SqlError> {
-    let descriptor = catalog.table(id).is_none().then(|| catalog.descriptor(id)).flatten();
-    let Some(object) = descriptor.as_ref().and_then(Descriptor::securable) else { return Ok(()) };
+    let Some(object) = catalog.header(id).filter(|_| catalog.table(id).is_none()) else { return Ok(()) };
     let mut changes = catalog.pending_changes();
     let Some(change) = changes.find(|change| change.uses.contains(&id)) else { return Ok(()) };
 
-    let message = format!("{} \"{}\" is being used by a schema change", object.word, object.name);
+    let message = format!("{object} is being used by a schema change");
     Err(SqlError::new(code::OBJECT_IN_USE, message).hint(format!("Wait for job {}, or cancel it.", change.job)))
 }

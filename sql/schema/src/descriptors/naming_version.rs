@@ -1,6 +1,6 @@
 //! Records when an object got its name. See [`sql_catalog::NameRules`].
 
-use sql_catalog::{Descriptor, NamedObject};
+use sql_catalog::{CastDescriptor, Descriptor, NamedObject, RoutineDescriptor};
 use sql_error::SqlError;
 
 use crate::context::Ddl;
@@ -28,9 +28,10 @@ impl Ddl<'_> {
         let old = catalog.named_object(descriptor.id());
 
         // An ordinary role must not carry an old name's precedence onto the search paths of others.
-        let name = descriptor.securable().map(|new| new.name);
+        // A cast has no name.
+        let name = descriptor.header().name;
         let kept = old.filter(|old| {
-            Some(old.name) == name
+            (old.name == name || name.is_empty())
                 && (Some(old.schema_id) == descriptor.schema_id() || self.roles().has(sql_catalog::DATABASE_OWNER_OID))
         });
         let current = || self.naming_version().filter(|version| *version >= NamedObject::RULES_VERSION);
@@ -40,9 +41,11 @@ impl Ddl<'_> {
             Descriptor::Type(own) => &mut own.named_at_version,
             Descriptor::Object(own) => &mut own.named_at_version,
             Descriptor::Extension(own) => &mut own.named_at_version,
-            Descriptor::Routine(own) if kept.is_none() => {
+            Descriptor::Routine(RoutineDescriptor { times, .. }) | Descriptor::Cast(CastDescriptor { times, .. })
+                if kept.is_none() =>
+            {
                 if let Some(now_ns) = self.naming_time_ns()? {
-                    own.times.get_or_insert_default().named_ns = now_ns;
+                    times.get_or_insert_default().named_ns = now_ns;
                 }
                 return Ok(());
             }

@@ -264,9 +264,10 @@ async fn prepare_function_indexes(ddl: &mut Ddl<'_>, table: &mut TableDescriptor
                 column.scope = Some(Box::new(new_scope(definitions::functions(&context), column, table.owner)));
             }
 
-            let Reachable { functions, seen, .. } = Reachable::of(&context.catalog, column);
-            reached.extend(functions.into_keys());
-            names_objects |= seen.iter().any(|id| context.catalog.user_objects().any(|object| object.id == *id));
+            let reachable = Reachable::of(&context.catalog, column);
+            reached.extend(reachable.executed());
+            names_objects |=
+                reachable.seen.iter().any(|id| context.catalog.user_objects().any(|object| object.id == *id));
         } else if column.scope.as_ref().and_then(|scope| scope.owner).is_some_and(|owner| owner != table.owner) {
             column.scope = Some(Box::new(frozen_scope(&context.catalog, column)));
         }

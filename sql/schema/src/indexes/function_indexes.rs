@@ -5,7 +5,7 @@ mod text_search;
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_bind::index_functions::{Reachable, changed_scope, rename_stored_schema};
-use sql_catalog::{Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility, Table};
+use sql_catalog::{CastDescriptor, Catalog, ColumnDescriptor, LockMode, PendingChange, RoutineVolatility, Table};
 use sql_error::{RetryScope, SqlError, code};
 use sql_parser::Statement;
 
@@ -85,7 +85,8 @@ fn weaker_author(ddl: &Ddl<'_>, table: &Table) -> Option<u32> {
     let owner = catalog.enabled_roles(table.owner, ddl.activity.database_id);
 
     let is_author = |column: &ColumnDescriptor| {
-        Reachable::of(&catalog, column).functions.values().any(|routine| user.has(routine.owner))
+        let Reachable { functions, casts, .. } = Reachable::of(&catalog, column);
+        functions.values().map(|routine| routine.owner).chain(casts.into_values()).any(|owner| user.has(owner))
     };
     let is_weaker = owner.has(user.id) && !user.has(table.owner);
     (is_weaker && table.function_index_columns().any(is_author)).then_some(user.id)
@@ -93,7 +94,8 @@ fn weaker_author(ddl: &Ddl<'_>, table: &Table) -> Option<u32> {
 
 /// Whether a change of this object may change what a function body does.
 fn may_concern_bodies(before: &Catalog, after: &Catalog, id: u32) -> bool {
-    if before.routine(id).or(after.routine(id)).is_some() || before.schema_by_id(id).is_some() {
+    let is_cast = before.get::<CastDescriptor>(id).or(after.get(id)).is_some();
+    if is_cast || before.routine(id).or(after.routine(id)).is_some() || before.schema_by_id(id).is_some() {
         return true;
     }
 
@@ -153,7 +155,7 @@ fn retry_if_indexed_meanwhile(
     let tables = newest.tables_with_function_indexes().filter(|table| known.table(table.id) != Some(*table));
     let mut columns = tables.flat_map(|table| table.function_index_columns());
     let is_affected = |column| {
-        Reachable::of(&newest, column).functions.keys().any(|id| changed.contains(id))
+        Reachable::of(&newest, column).executed().any(|id| changed.contains(&id))
             || text_search.iter().any(|change| change.affects(&newest, &newest, column))
     };
     if columns.any(is_affected) {
@@ -271,6 +273,6 @@ fn needs_rebuild(
 
     has_new_meaning
         || old.calls != new.calls
-        || !old.functions.keys().eq(new.functions.keys())
+        || !old.executed().eq(new.executed())
         || old.functions.values().zip(new.functions.values()).any(|(old, new)| !old.computes_same_as(new))
 }

@@ -10,7 +10,6 @@ use sqlparser::ast::{ObjectName, ObjectType};
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::resolve;
 use crate::objects::dependents::drop_objects;
-use crate::objects::ownership::require_to_drop;
 
 pub(crate) async fn drop_named(ddl: &mut Ddl<'_>, statement: &DropObjects) -> Result<CommandTag, SqlError> {
     let DropObjects { object_type, if_exists, names, cascade, .. } = statement;
@@ -70,9 +69,12 @@ async fn relation_to_drop(
 
 /// Requires ownership of the object's descriptor or of its schema.
 pub(crate) fn require_right_to_drop(ddl: &Ddl<'_>, target: ObjectAddress) -> Result<(), SqlError> {
-    let descriptor = ddl.catalog().descriptor(target.descriptor);
-    let owned = descriptor.as_ref().and_then(|descriptor| descriptor.securable().zip(descriptor.schema_id()));
-    owned.map_or(Ok(()), |(object, schema_id)| require_to_drop(ddl, object, schema_id))
+    let (catalog, roles) = (ddl.catalog(), ddl.roles());
+    let Some(object) = catalog.header(target.descriptor) else { return Ok(()) };
+    match object.schema_id().and_then(|id| catalog.schema_by_id(id)) {
+        Some(schema) if roles.has(schema.owner) => Ok(()),
+        _ => roles.require_owner(object),
+    }
 }
 
 async fn schema_to_drop(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Option<ObjectAddress>, SqlError> {

@@ -1,19 +1,17 @@
-//! CREATE, ALTER and DROP EXTENSION. An extension loads no code: it makes built-in types and functions visible in a schema.
+//! CREATE and ALTER EXTENSION. An extension loads no code: it makes built-in types and functions visible in a schema.
 
 use std::collections::BTreeSet;
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{Catalog, Descriptor, Extension, ExtensionDescriptor, Privileges};
+use sql_catalog::{Catalog, CatalogObject, Descriptor, Extension, ExtensionDescriptor, Privileges};
 use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::target_schema;
-use crate::objects::dependents::drop_descriptors;
 use crate::objects::ownership::require_on_database;
-use crate::objects::schema::new_schema;
 
 const NEW_EXTENSIONS: Feature = Feature::catalog_v5("this extension");
 /// Stored text names an extension's functions by their schema.
@@ -105,20 +103,14 @@ pub(crate) fn uncommitted_objects(ddl: &mut Ddl<'_>, schema_id: u32) -> BTreeSet
     ddl.catalog().contents_of(schema_id).filter(|id| !committed.contains(id)).collect()
 }
 
-pub(crate) async fn move_extension(ddl: &mut Ddl<'_>, name: &Ident, schema: &Ident) -> Result<CommandTag, SqlError> {
-    let extension = extension_to_change(ddl, name).await?;
+/// Checks an extension that has its new schema.
+pub(crate) fn check_move(ddl: &Ddl<'_>, moved: &ExtensionDescriptor) -> Result<(), SqlError> {
     ddl.node.cluster.require(MOVED_EXTENSIONS)?;
-
-    let schema_id = new_schema(ddl, schema, extension.schema_id)?;
-    if schema_id != extension.schema_id {
-        ddl.strict_roles().require_superuser("move the objects of an extension")?;
-        if !extension.members.is_empty() {
-            return Err(SqlError::unsupported(format!("moving the extension \"{}\"", extension.name)));
-        }
-        check_names_are_free(&ddl.catalog(), available(&extension.name, None)?, schema_id)?;
-        ddl.put_descriptor(Descriptor::Extension(ExtensionDescriptor { schema_id, ..extension })).await?;
+    ddl.strict_roles().require_superuser("move the objects of an extension")?;
+    if !moved.members.is_empty() {
+        return Err(SqlError::unsupported(format!("moving the extension \"{}\"", moved.name)));
     }
-    done("ALTER EXTENSION")
+    check_names_are_free(&ddl.catalog(), available(&moved.name, None)?, moved.schema_id)
 }
 
 /// Each extension has one version, so an installed one is always up to date.
@@ -127,7 +119,10 @@ pub(crate) async fn update_extension(
     name: &Ident,
     version: Option<&str>,
 ) -> Result<CommandTag, SqlError> {
-    let installed = extension_to_change(ddl, name).await?;
+    ddl.begin_ddl().await?;
+    let installed = extension_named(ddl, &normalize(name))?;
+    ddl.roles().require_owner(installed.header())?;
+
     let Extension { name, version, .. } = available(&installed.name, version)?;
     ddl.notice(format!("version \"{version}\" of extension \"{name}\" is already installed"));
     done("ALTER EXTENSION")
@@ -158,34 +153,11 @@ fn check_names_are_free(catalog: &Catalog, extension: &Extension, schema_id: u32
     }
 }
 
-/// Finds an extension, and requires its ownership.
-pub(crate) async fn extension_to_change(ddl: &mut Ddl<'_>, name: &Ident) -> Result<ExtensionDescriptor, SqlError> {
-    ddl.begin_ddl().await?;
-    let (catalog, view) = (ddl.catalog(), ddl.view());
-    let name = normalize(name);
-    match catalog.extension(view.database_id, &name) {
-        Some(extension) => {
-            ddl.roles().require_ownership(extension.securable()).map(|()| ExtensionDescriptor::clone(extension))
-        }
+/// An extension of the current database.
+pub(crate) fn extension_named(ddl: &Ddl<'_>, name: &str) -> Result<ExtensionDescriptor, SqlError> {
+    match ddl.catalog().extension(ddl.activity.database_id, name) {
+        Some(extension) => Ok(ExtensionDescriptor::clone(extension)),
         None if name == Extension::PLPGSQL.0.name => Err(SqlError::unsupported("changing the extension plpgsql")),
         None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"))),
     }
-}
-
-pub(crate) async fn drop_extensions(
-    ddl: &mut Ddl<'_>,
-    names: &[Ident],
-    if_exists: bool,
-    cascade: bool,
-) -> Result<CommandTag, SqlError> {
-    let mut ids = Vec::new();
-    for name in names {
-        match extension_to_change(ddl, name).await {
-            Err(error) if if_exists && error.code == code::UNDEFINED_OBJECT => {
-                ddl.notice(format!("{}, skipping", error.message))
-            }
-            found => ids.push(found?.id),
-        }
-    }
-    drop_descriptors(ddl, &ids, cascade).await.and(done("DROP EXTENSION"))
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Acl, CHECKPOINT_OID, Catalog, Descriptor, MAINTAIN_OID, MONITOR_OID, ObjectKind, OperatorDefinition, PUBLIC,
+    Acl, CHECKPOINT_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind, PUBLIC, Parent,
     Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable,
     WRITE_SERVER_FILES_OID, revoke,
 };
@@ -59,6 +59,19 @@ pub(crate) fn own_role(ddl: &Ddl<'_>, role: &Owner) -> Result<u32, SqlError> {
 pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<u32, SqlError> {
     let id = own_role(ddl, owner)?;
     require_create_for(ddl, id, schema_id).map(|()| id)
+}
+
+/// Checks that an object may go to a new owner, who must have been able to create it.
+pub(crate) fn require_may_own(ddl: &Ddl<'_>, object: Header<'_>, owner: u32) -> Result<(), SqlError> {
+    if object.kind.needs_superuser && !ddl.catalog().enabled_roles(owner, 0).is_superuser {
+        let hint = format!("The owner of this {} must be a superuser.", object.kind.word);
+        return Err(SqlError::denied(format!("permission denied to change owner of {object}")).hint(hint));
+    }
+    match object.parent {
+        Parent::Cluster => Ok(()),
+        Parent::Database(_) => require_on_database(ddl, Privileges::CREATE),
+        Parent::Schema(id) => require_create_for(ddl, owner, id),
+    }
 }
 
 fn require_create_for(ddl: &Ddl<'_>, id: u32, schema_id: u32) -> Result<(), SqlError> {
@@ -114,7 +127,7 @@ async fn owners_and_objects(
     let catalog = ddl.catalog();
     // The bootstrap superuser stores the privileges on parameters.
     let shared = catalog.databases().map(|database| database.id).chain([SUPERUSER_OID]);
-    let all = objects_in(&catalog, ddl.activity.database_id).chain(shared).filter_map(|id| catalog.descriptor(id));
+    let all = catalog.objects_in(ddl.activity.database_id).chain(shared).filter_map(|id| catalog.descriptor(id));
     let concerned = all
         .filter_map(|mut object| object.named_roles().iter().any(|role| ids.contains(role)).then_some(object))
         .collect();
@@ -134,13 +147,9 @@ pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owne
 
     // Checked last, because the new owner may have got the schema too. PostgreSQL exempts relations and types.
     for object in objects.iter().filter(|object| is_owned(object, &ids) && !is_owned(object, &[new])) {
-        match object {
-            Descriptor::Schema(_) => require_on_database(ddl, Privileges::CREATE)?,
-            Descriptor::Routine(routine) if routine.name != OperatorDefinition::CAST_SYMBOL => {
-                require_create_for(ddl, new, routine.schema_id)?
-            }
-            Descriptor::Object(object) => require_create_for(ddl, new, object.schema_id)?,
-            _ => {}
+        use Descriptor::{Cast, Extension, Sequence, Table, Type};
+        if !matches!(object, Cast(_) | Extension(_) | Sequence(_) | Table(_) | Type(_)) {
+            require_may_own(ddl, object.header(), new)?;
         }
     }
 
@@ -204,7 +213,7 @@ fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), Sq
         built_in.prune();
     }
 
-    let Some(owner) = object.securable().map(|object| object.owner) else { return Ok(()) };
+    let Some(owner) = object.header().owner else { return Ok(()) };
     object.acls_mut().into_iter().try_for_each(|acl| revoke_in(acl, owner))?;
     match object {
         Descriptor::Table(table) if roles.has(owner) => table.row_security.policies.retain_mut(|policy| {
@@ -228,15 +237,7 @@ pub(crate) fn unsaid(kind: ObjectKind, role: u32, schema_id: u32) -> Vec<sql_cat
 }
 
 fn is_owned(object: &Descriptor, by: &[u32]) -> bool {
-    object.securable().is_some_and(|object| by.contains(&object.owner))
-}
-
-/// The OIDs of a database's objects. Each schema follows its contents.
-pub(crate) fn objects_in(catalog: &Catalog, database_id: u32) -> impl Iterator<Item = u32> {
-    catalog
-        .schemas()
-        .filter(move |schema| schema.database_id == database_id)
-        .flat_map(|schema| catalog.contents_of(schema.id).chain([schema.id]))
+    object.header().owner.is_some_and(|owner| by.contains(&owner))
 }
 
 /// Refuses an object that references a dropped role.

@@ -6,8 +6,8 @@ use sql_error::{SqlError, code};
 use sql_parser::{AccessStatement, ObjectStatement, RoutineStatement, StatementKind, TableStatement};
 use sqlparser::ast;
 
-use crate::context::{CommandTag, Ddl, done};
-use crate::objects::ownership::{is_role, own_role, put_with_owner, require_on_database};
+use crate::context::Ddl;
+use crate::objects::ownership::{own_role, require_on_database};
 
 /// Returns the new schema, or `None` if it existed. The default name is the owner's.
 pub(crate) async fn create_schema(
@@ -63,24 +63,13 @@ pub(crate) fn schema_named(ddl: &Ddl<'_>, name: &str) -> Result<SchemaDescriptor
     }
 }
 
-/// A copy of a schema that is about to change. Requires ownership.
-pub(crate) async fn schema_to_change(ddl: &mut Ddl<'_>, name: &ast::Ident) -> Result<SchemaDescriptor, SqlError> {
-    ddl.begin_ddl().await?;
-    let schema = schema_named(ddl, &normalize(name))?;
-    ddl.roles().require_ownership(schema.securable()).map(|()| schema)
-}
-
-/// Routine bodies keep the old name, as in PostgreSQL. All other definitions refer to objects by ID.
-pub(crate) async fn rename_schema(ddl: &mut Ddl<'_>, old: &ast::Ident, name: String) -> Result<CommandTag, SqlError> {
-    let schema = schema_to_change(ddl, old).await?;
-    require_on_database(ddl, Privileges::CREATE)?;
-    check_schema_name(ddl, &name)?;
-    if ddl.catalog().is_temporary(schema.id) {
-        return Err(SqlError::unsupported("renaming a temporary schema"));
+/// Checks a schema that has its new name.
+pub(crate) fn check_schema_rename(ddl: &Ddl<'_>, renamed: &SchemaDescriptor) -> Result<(), SqlError> {
+    check_schema_name(ddl, &renamed.name)?;
+    match ddl.catalog().is_temporary(renamed.id) {
+        true => Err(SqlError::unsupported("renaming a temporary schema")),
+        false => Ok(()),
     }
-
-    ddl.put_descriptor(Descriptor::Schema(SchemaDescriptor { name, ..schema })).await?;
-    done("ALTER SCHEMA")
 }
 
 /// The OID of the target of SET SCHEMA, for an object in the schema `old`. Requires CREATE on the target.
@@ -97,21 +86,6 @@ pub(crate) fn new_schema(ddl: &Ddl<'_>, name: &ast::Ident, old: u32) -> Result<u
 /// Whether SET SCHEMA is allowed and names the schema `old`.
 pub(crate) fn stays_in_schema(ddl: &Ddl<'_>, name: &ast::Ident, old: u32) -> bool {
     new_schema(ddl, name, old).is_ok_and(|new| new == old)
-}
-
-pub(crate) async fn set_schema_owner(
-    ddl: &mut Ddl<'_>,
-    name: &ast::Ident,
-    owner: &ast::Owner,
-) -> Result<CommandTag, SqlError> {
-    ddl.begin_ddl().await?;
-    if is_role(ddl, owner, schema_named(ddl, &normalize(name))?.owner) {
-        return done("ALTER SCHEMA");
-    }
-
-    let (schema, owner) = (schema_to_change(ddl, name).await?, own_role(ddl, owner)?);
-    require_on_database(ddl, Privileges::CREATE)?;
-    put_with_owner(ddl, Descriptor::Schema(schema), owner).await.and(done("ALTER SCHEMA"))
 }
 
 /// A copy of the database with this name.

@@ -1,16 +1,16 @@
-//! CREATE CAST and DROP CAST. A cast is stored as an operator, in the schema of one of its types or of its function.
+//! CREATE CAST, and the lookup of casts.
 
 use kv_types::version::Feature;
 use sql_bind::routine_type;
-use sql_catalog::{Catalog, Descriptor, OperatorDefinition, RoutineDescriptor, RoutineType};
+use sql_catalog::{CastDescriptor, Catalog, Descriptor, RoutineTimes, RoutineType};
 use sql_error::{SqlError, code};
 use sql_parser::{RoutineName, TypeSyntax};
 use sql_types::{CastContext, PgType, cast_context};
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::objects::dependents::drop_descriptors;
 use crate::routines::attributes::{check_implemented, functions_named, missing_function};
-use crate::routines::routine::{blank_routine, parameters_of, routine_named, store_routine, unnamed_input};
+use crate::routines::routine::{parameters_of, routine_named};
+use crate::types::user_type::require_usage;
 
 const CASTS: Feature = Feature::catalog_v5("CREATE CAST");
 
@@ -30,44 +30,37 @@ pub(crate) async fn create_cast(
     let function = function.map(|name| find_function(ddl, name, types)).transpose()?;
     check_new_cast(ddl, types, function.is_some())?;
 
-    let cast = Some(match context {
+    let context = match context {
         Some("implicit") => CastContext::Implicit,
         Some(_) => CastContext::Assignment,
         None => CastContext::Explicit,
-    });
+    };
     let schema_id = storing_schema(ddl, types, function)?;
-    let mut routine = blank_routine(ddl, schema_id, OperatorDefinition::CAST_SYMBOL.to_owned());
-    routine.parameters = types.map(unnamed_input).into();
-    routine.result = RoutineType::of(types[1]);
-    routine.operator =
-        Some(Box::new(OperatorDefinition { function: function.unwrap_or(0), cast, ..Default::default() }));
-    store_routine(ddl, &mut routine, false).await.and(done("CREATE CAST"))
+    let session = ddl.context();
+    types.into_iter().try_for_each(|ty| require_usage(&session.catalog, &session.session, &ty.into()))?;
+
+    let cast = CastDescriptor {
+        id: ddl.node.manager.allocate_id().await?,
+        schema_id,
+        owner: ddl.view().user().id,
+        source: types[0],
+        target: types[1],
+        function,
+        context,
+        named_at_version: ddl.naming_version(),
+        times: ddl.naming_time_ns()?.map(|defined_ns| RoutineTimes { defined_ns, ..RoutineTimes::default() }),
+        comment: None,
+    };
+    ddl.put_descriptor(Descriptor::Cast(cast)).await.and(done("CREATE CAST"))
 }
 
-pub(crate) async fn drop_cast(
-    ddl: &mut Ddl<'_>,
-    written: &[TypeSyntax; 2],
-    if_exists: bool,
-) -> Result<CommandTag, SqlError> {
-    match cast_to_change(ddl, written).await {
-        Err(error) if if_exists && matches!(error.code, code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME) => {
-            ddl.notice(format!("{}, skipping", error.message));
-        }
-        found => drop_descriptors(ddl, &[found?.id], false).await?,
-    }
-    done("DROP CAST")
-}
-
-/// Finds a user-defined cast, and requires the ownership of one of its types.
-pub(crate) async fn cast_to_change(
-    ddl: &mut Ddl<'_>,
-    written: &[TypeSyntax; 2],
-) -> Result<RoutineDescriptor, SqlError> {
+/// The OID of a user-defined cast.
+pub(crate) async fn cast_named(ddl: &mut Ddl<'_>, written: &[TypeSyntax; 2]) -> Result<u32, SqlError> {
     ddl.begin_ddl().await?;
     let types @ [source, target] = find_types(ddl, written)?;
     let catalog = ddl.catalog();
-    match catalog.user_cast(ddl.view().database_id, source, target).and_then(|cast| catalog.routine(cast.id)) {
-        Some(cast) => require_ownership(ddl, types).map(|()| RoutineDescriptor::clone(cast)),
+    match catalog.user_cast(ddl.view().database_id, source, target) {
+        Some(cast) => Ok(cast.id),
         None if is_built_in(source, target) => Err(SqlError::unsupported("changing a built-in cast")),
         None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("{} does not exist", describe(ddl, types)))),
     }
@@ -83,9 +76,10 @@ fn definer(catalog: &Catalog, ty: PgType) -> Option<Descriptor> {
     catalog.descriptor(ty.element().unwrap_or(ty).relation().or(ty.user_oid())?)
 }
 
-fn require_ownership(ddl: &Ddl<'_>, types: [PgType; 2]) -> Result<(), SqlError> {
+/// Requires the ownership of one of the types.
+pub(crate) fn require_ownership(ddl: &Ddl<'_>, types: [PgType; 2]) -> Result<(), SqlError> {
     let roles = ddl.roles();
-    let is_owned = |object: Descriptor| object.securable().is_some_and(|own| roles.require_ownership(own).is_ok());
+    let is_owned = |object: Descriptor| roles.require_owner(object.header()).is_ok();
     if types.into_iter().filter_map(|ty| definer(&ddl.catalog(), ty)).any(is_owned) {
         return Ok(());
     }

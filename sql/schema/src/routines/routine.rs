@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP of functions and procedures.
+//! CREATE and ALTER of functions and procedures, and the lookup of routines.
 
 mod extension_function;
 mod hidden;
@@ -18,18 +18,13 @@ use sql_context::names::unaliased_schema;
 use sql_context::settings::names_user;
 use sql_error::{SqlError, code};
 use sql_functions::Polymorphism;
-use sql_parser::{
-    NewRoutine, ObjectClass, ParameterSyntax, RoutineChange, RoutineName, RoutineOption, Statement, parse_expression,
-};
+use sql_parser::{NewRoutine, ObjectClass, ParameterSyntax, RoutineName, RoutineOption, Statement, parse_expression};
 use sql_types::PgType;
-use sqlparser::ast::{Ident, ObjectName};
+use sqlparser::ast::ObjectName;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
-use crate::names::place;
-use crate::objects::dependents::drop_descriptors;
-use crate::objects::ownership::{is_role, new_owner, put_with_owner, require_to_drop};
-use crate::objects::schema::{schema_named, stays_in_schema};
+use crate::objects::schema::schema_named;
 use crate::objects::temporary::place_object;
 use crate::setting_value::change_settings;
 
@@ -41,11 +36,7 @@ const POLYMORPHIC_TYPES: Feature = Feature::catalog_v5("a polymorphic type other
 /// A routine without parameters, result or body, in the schema that its name selects.
 pub(crate) async fn new_internal_routine(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<RoutineDescriptor, SqlError> {
     let (schema_id, name) = place_object(ddl, name, false).await?;
-    Ok(blank_routine(ddl, schema_id, name))
-}
-
-pub(crate) fn blank_routine(ddl: &Ddl<'_>, schema_id: u32, name: String) -> RoutineDescriptor {
-    RoutineDescriptor {
+    Ok(RoutineDescriptor {
         id: 0,
         schema_id,
         name,
@@ -69,7 +60,7 @@ pub(crate) fn blank_routine(ddl: &Ddl<'_>, schema_id: u32, name: String) -> Rout
         named_at_version: ddl.naming_version(),
         times: None,
         comment: None,
-    }
+    })
 }
 
 pub(crate) fn unnamed_input(ty: PgType) -> Parameter {
@@ -300,88 +291,46 @@ pub(crate) async fn routine_to_change(ddl: &mut Ddl<'_>, named: &RoutineName) ->
 pub(crate) async fn alter_routine(
     ddl: &mut Ddl<'_>,
     named: &RoutineName,
-    change: &RoutineChange,
+    options: &[RoutineOption],
 ) -> Result<CommandTag, SqlError> {
     ddl.begin_ddl().await?;
     let tag = format!("ALTER {:?}", named.class).to_uppercase();
-    if let Some(extension) = extension_function::altered_extension(ddl, named, change)? {
+    if let Some(extension) = extension_function::altered_extension(ddl, named, options)? {
         return ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done(tag));
     }
 
-    let found = routine_named(ddl, named)?;
-    match change {
-        RoutineChange::SetOwner(owner) if is_role(ddl, owner, found.owner) => return done(tag),
-        RoutineChange::SetSchema(schema) if stays_in_schema(ddl, schema, found.schema_id) => return done(tag),
-        _ => {}
+    let mut routine = routine_to_change(ddl, named).await?;
+    if routine.aggregate.is_some() {
+        return Err(not_a_plain_function(&routine));
     }
-
-    let (mut routine, context) = (routine_to_change(ddl, named).await?, ddl.context());
-    let mut owner = routine.owner;
-    let schema = context.catalog.schema_by_id(routine.schema_id).map(|schema| Ident::with_quote('"', &schema.name));
-    let new_name = match change {
-        RoutineChange::Options(_) if routine.aggregate.is_some() => return Err(not_a_plain_function(&routine)),
-        RoutineChange::Options(options) => apply_options(ddl, &mut routine, options).map(|()| None)?,
-        RoutineChange::SetOwner(new) => {
-            owner = new_owner(ddl, new, routine.schema_id)?;
-            None
-        }
-        RoutineChange::Rename(name) => {
-            routine.named_at_version = ddl.naming_version();
-            schema.map(|schema| vec![schema, name.clone()])
-        }
-        RoutineChange::SetSchema(schema) => Some(vec![schema.clone(), Ident::with_quote('"', &routine.name)]),
-    };
-
-    if let Some(name) = new_name {
-        (routine.schema_id, routine.name) = place(&context.catalog, &context.session, &name.into())?;
-        check_not_reserved(&context, &routine)?;
-        with_same_signature(&context, &routine)
-            .filter(|other| other.id != routine.id)
-            .map_or(Ok(()), |other| Err(exists_already(other)))?;
-    }
-
-    put_with_owner(ddl, Descriptor::Routine(routine), owner).await.and(done(tag))
+    apply_options(ddl, &mut routine, options)?;
+    ddl.put_descriptor(Descriptor::Routine(routine)).await.and(done(tag))
 }
 
-pub(crate) async fn drop_routines(
-    ddl: &mut Ddl<'_>,
-    names: &[RoutineName],
-    if_exists: bool,
-    cascade: bool,
-) -> Result<CommandTag, SqlError> {
-    ddl.begin_ddl().await?;
-    let mut ids = Vec::new();
-    for name in names {
-        match routine_named(ddl, name) {
-            Err(error)
-                if if_exists
-                    && matches!(
-                        error.code,
-                        code::UNDEFINED_FUNCTION | code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME
-                    ) =>
-            {
-                ddl.notice(format!("{}, skipping", error.message));
-            }
-            // Version 4 skipped this name, because it was not built in.
-            Err(error)
-                if if_exists
-                    && error.code == code::FEATURE_NOT_SUPPORTED
-                    && let [own] = &name_parts(&name.name)?[..]
-                    && hidden::is_new_built_in(own, name.parameters.as_ref().map_or(0, Vec::len)) =>
-            {
-                ddl.notice(format!("function {own} is built in, skipping"));
-            }
-            Ok(routine) if routine.aggregate.is_some() && name.class == ObjectClass::Function => {
-                return Err(not_a_plain_function(&routine).hint("Use DROP AGGREGATE to drop aggregate functions."));
-            }
-            found => ids.push(found.and_then(|routine| {
-                require_to_drop(ddl, routine.securable(), routine.schema_id).map(|()| routine.id)
-            })?),
-        }
-    }
+/// Checks a routine that has its new name or schema.
+pub(crate) fn check_signature_is_free(context: &Context, routine: &RoutineDescriptor) -> Result<(), SqlError> {
+    check_not_reserved(context, routine)?;
+    let other = with_same_signature(context, routine).filter(|other| other.id != routine.id);
+    other.map_or(Ok(()), |other| Err(exists_already(other)))
+}
 
-    let class = names.first().map_or(ObjectClass::Routine, |name| name.class);
-    drop_descriptors(ddl, &ids, cascade).await.and(done(format!("DROP {class:?}").to_uppercase()))
+/// The OID of the routine that DROP names.
+pub(crate) fn routine_to_drop(ddl: &mut Ddl<'_>, name: &RoutineName, if_exists: bool) -> Result<u32, SqlError> {
+    match routine_named(ddl, name) {
+        // Version 4 skipped this name, because it was not built in.
+        Err(error)
+            if if_exists
+                && error.code == code::FEATURE_NOT_SUPPORTED
+                && let [own] = &name_parts(&name.name)?[..]
+                && hidden::is_new_built_in(own, name.parameters.as_ref().map_or(0, Vec::len)) =>
+        {
+            Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("function {own} is built in")))
+        }
+        Ok(routine) if routine.aggregate.is_some() && name.class == ObjectClass::Function => {
+            Err(not_a_plain_function(&routine).hint("Use DROP AGGREGATE to drop aggregate functions."))
+        }
+        found => found.map(|routine| routine.id),
+    }
 }
 
 pub(crate) fn invalid(message: impl Into<String>) -> SqlError {

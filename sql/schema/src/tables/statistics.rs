@@ -84,16 +84,16 @@ async fn create_statistics(
 }
 
 /// Locks the table of a statistics object. Returns it with the object's position.
-pub(crate) async fn statistics_to_change(
-    ddl: &mut Ddl<'_>,
-    name: &ObjectName,
-) -> Result<(TableDescriptor, usize), SqlError> {
+async fn statistics_to_change(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<(TableDescriptor, usize), SqlError> {
     let (table, at) = find_statistics(ddl, name).await?;
     ddl.table_to_change_by_id(table.id).await?;
     Ok((table, at))
 }
 
-async fn find_statistics(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<(TableDescriptor, usize), SqlError> {
+pub(crate) async fn find_statistics(
+    ddl: &mut Ddl<'_>,
+    name: &ObjectName,
+) -> Result<(TableDescriptor, usize), SqlError> {
     let parts = name_parts(name)?;
     ddl.catalog().check_database_qualifier(ddl.view().database_id, &parts)?;
     let missing =

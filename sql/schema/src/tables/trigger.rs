@@ -1,4 +1,4 @@
-//! CREATE, ENABLE and DISABLE TRIGGER, and DROP and RENAME of both triggers and policies.
+//! CREATE, ENABLE and DISABLE TRIGGER, and RENAME of both triggers and policies.
 
 use std::sync::Arc;
 
@@ -16,7 +16,6 @@ use sqlparser::ast::{Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
-use crate::objects::dependents::drop_objects;
 use crate::routines::routine::routine_named;
 use crate::tables::trigger_clauses::{check_transition_tables, new_constraint};
 
@@ -152,7 +151,7 @@ pub(crate) async fn set_firing(
 }
 
 /// Finds a trigger or a policy, and locks its table.
-pub(crate) async fn part_to_change(ddl: &mut Ddl<'_>, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
+async fn part_to_change(ddl: &mut Ddl<'_>, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
     let (name, parts) = (normalize(&part.name), name_parts(&part.table)?);
     let found = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
     let table = ddl.table_to_change_by_id(found.id).await?;
@@ -161,43 +160,15 @@ pub(crate) async fn part_to_change(ddl: &mut Ddl<'_>, part: &NamedPart) -> Resul
     Ok((table, found))
 }
 
-/// Like [`part_to_change`], but reports a missing part before a missing privilege, so that anyone may use IF EXISTS.
-async fn part_to_drop(ddl: &mut Ddl<'_>, part: &NamedPart) -> Result<(Arc<Table>, TablePart), SqlError> {
-    let denied = match part_to_change(ddl, part).await {
-        Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => error,
-        found => return found,
-    };
-
-    let (name, parts) = (normalize(&part.name), name_parts(&part.table)?);
-    let table = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
-    let exists = part_named(&table, part.is_trigger, &name).is_some();
-    Err(if exists { denied } else { no_such_part(part.is_trigger, &name, &table) })
-}
-
-pub(crate) async fn drop_named_part(
-    ddl: &mut Ddl<'_>,
-    part: &NamedPart,
-    if_exists: bool,
-) -> Result<CommandTag, SqlError> {
-    match part_to_drop(ddl, part).await {
-        Err(error)
-            if if_exists
-                && matches!(error.code, code::UNDEFINED_OBJECT | code::UNDEFINED_TABLE | code::INVALID_SCHEMA_NAME) =>
-        {
-            ddl.notice(format!("{}, skipping", error.message));
-        }
-        Ok((table, TablePart::Trigger(id))) => {
-            drop_objects(ddl, &[ObjectAddress::new(table.id, Part::Trigger(id))], false).await?;
-        }
-        found => {
-            let (table, found) = found?;
-            let mut descriptor = table.descriptor().clone();
-            descriptor.remove_part(found);
-            ddl.put_table(descriptor).await?;
-        }
+/// The trigger or policy that a statement names.
+pub(crate) fn find_part(ddl: &Ddl<'_>, part: &NamedPart) -> Result<ObjectAddress, SqlError> {
+    let name = normalize(&part.name);
+    let table = find_relation(&ddl.catalog(), &ddl.view(), &name_parts(&part.table)?)?;
+    match part_named(&table, part.is_trigger, &name) {
+        Some(TablePart::Trigger(id)) => Ok(ObjectAddress::new(table.id, Part::Trigger(id))),
+        Some(TablePart::Policy(id)) => Ok(ObjectAddress::new(table.id, Part::Policy(id))),
+        _ => Err(no_such_part(part.is_trigger, &name, &table)),
     }
-
-    done(format!("DROP {}", word(part.is_trigger).to_uppercase()))
 }
 
 pub(crate) async fn rename_part(ddl: &mut Ddl<'_>, part: &NamedPart, name: String) -> Result<CommandTag, SqlError> {

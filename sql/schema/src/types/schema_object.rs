@@ -1,11 +1,11 @@
-//! CREATE, ALTER and DROP of collations, text search configurations and text search dictionaries.
+//! CREATE and ALTER of collations, text search configurations and text search dictionaries.
 
 mod collation;
 mod text_search;
 
 use kv_types::version::Feature;
-use sql_bind::{name_parts, normalize};
-use sql_catalog::{Catalog, Descriptor, SchemaObject};
+use sql_bind::name_parts;
+use sql_catalog::{Catalog, CatalogObject, Descriptor, SchemaObject};
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 use sql_parser::{ObjectChange, ObjectOption, SchemaObjectStatement, Statement};
@@ -13,9 +13,6 @@ use sqlparser::ast::ObjectName;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::names::place;
-use crate::objects::dependents::drop_descriptors;
-use crate::objects::ownership::{new_owner, require_to_drop};
-use crate::objects::schema::new_schema;
 
 const SCHEMA_OBJECTS: Feature = Feature::catalog_v5("a user-defined collation or text search object");
 
@@ -35,27 +32,31 @@ pub(crate) async fn run(
             alter(ddl, statement, class, name, change).await?;
             "ALTER"
         }
-        SchemaObjectStatement::Drop { if_exists, names, cascade } => {
-            let ids = find_to_drop(ddl, class, names, *if_exists)?;
-            drop_descriptors(ddl, &ids, *cascade).await?;
-            "DROP"
-        }
     };
     done(format!("{verb} {}", class.name().to_uppercase()))
 }
 
-/// Finds a user-defined object, and requires its ownership.
-pub(crate) async fn object_to_change(
-    ddl: &mut Ddl<'_>,
+/// The OID of a user-defined object.
+pub(crate) fn object_named(
+    ddl: &Ddl<'_>,
     class: ObjectClass,
     name: &ObjectName,
-) -> Result<SchemaObject, SqlError> {
-    ddl.begin_ddl().await?;
-    let object = find_owned(ddl, class, name)?;
-    if !is_user_defined(&ddl.catalog(), &object) {
-        return Err(SqlError::unsupported(format!("changing the built-in {} \"{}\"", class.name(), object.name)));
+    is_dropped: bool,
+) -> Result<u32, SqlError> {
+    let catalog = ddl.catalog();
+    let object = catalog.find_object(&ddl.view(), class, &name_parts(name)?)?;
+    if is_user_defined(&catalog, object) {
+        return Ok(object.id);
     }
-    Ok(object)
+
+    ddl.roles().require_owner(object.header())?;
+    Err(match is_dropped {
+        true => {
+            let message = format!("cannot drop {} {} because it is built in", class.name(), object.name);
+            SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        }
+        false => SqlError::unsupported(format!("changing the built-in {}", object.header())),
+    })
 }
 
 /// REFRESH VERSION. Versions are recorded with each index, and only rebuilding it can change them.
@@ -113,65 +114,19 @@ async fn alter(
         return find_owned(ddl, class, name).map(|_| report_outdated_indexes(ddl));
     }
 
-    let found = ddl.catalog().find_object(&ddl.view(), class, &name_parts(name)?)?.clone();
-    match change {
-        ObjectChange::SetOwner(owner) if crate::objects::ownership::is_role(ddl, owner, found.owner) => return Ok(()),
-        ObjectChange::SetSchema(schema) if crate::objects::schema::stays_in_schema(ddl, schema, found.schema_id) => {
-            return Ok(());
-        }
-        _ => {}
-    }
-
-    let old = object_to_change(ddl, class, name).await?;
+    object_named(ddl, class, name, false)?;
+    let old = find_owned(ddl, class, name)?;
     let mut new = old.clone();
-    match change {
-        ObjectChange::Rename(name) => {
-            crate::names::require_create(&ddl.context(), old.schema_id)?;
-            new.name = normalize(name);
-        }
-        ObjectChange::SetOwner(owner) => new.owner = new_owner(ddl, owner, old.schema_id)?,
-        ObjectChange::SetSchema(schema) => new.schema_id = new_schema(ddl, schema, old.schema_id)?,
-        _ => text_search::alter(ddl, &mut new.definition, change)?,
-    }
-    if new.schema_id != old.schema_id || matches!(change, ObjectChange::Rename(_)) {
-        check_name_is_free(&ddl.catalog(), new.schema_id, class, &new.name)?;
-    }
+    text_search::alter(ddl, &mut new.definition, change)?;
 
     let is_redefined = new.definition != old.definition;
     ddl.put_descriptor(Descriptor::Object(new)).await?;
     if is_redefined { Box::pin(text_search::rebuild_indexes(ddl, statement, old.id)).await } else { Ok(()) }
 }
 
-fn find_to_drop(
-    ddl: &mut Ddl<'_>,
-    class: ObjectClass,
-    names: &[ObjectName],
-    if_exists: bool,
-) -> Result<Vec<u32>, SqlError> {
-    let context = ddl.context();
-    let mut ids = Vec::new();
-    for name in names {
-        let object = match context.catalog.find_object(&context.session, class, &name_parts(name)?) {
-            Err(error) if if_exists && matches!(error.code, code::UNDEFINED_OBJECT | code::INVALID_SCHEMA_NAME) => {
-                ddl.notice(format!("{}, skipping", error.message));
-                continue;
-            }
-            found => found?,
-        };
-
-        require_to_drop(ddl, object.securable(), object.schema_id)?;
-        if !is_user_defined(&context.catalog, object) {
-            let message = format!("cannot drop {} {} because it is built in", class.name(), object.name);
-            return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message));
-        }
-        ids.push(object.id);
-    }
-    Ok(ids)
-}
-
 fn find_owned(ddl: &Ddl<'_>, class: ObjectClass, name: &ObjectName) -> Result<SchemaObject, SqlError> {
     let object = ddl.catalog().find_object(&ddl.view(), class, &name_parts(name)?)?.clone();
-    ddl.roles().require_ownership(object.securable()).map(|()| object)
+    ddl.roles().require_owner(object.header()).map(|()| object)
 }
 
 fn is_user_defined(catalog: &Catalog, object: &SchemaObject) -> bool {

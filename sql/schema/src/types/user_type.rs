@@ -1,14 +1,15 @@
-//! CREATE, ALTER and DROP of enums, composite types, domains and ranges.
+//! CREATE and ALTER of enums, composite types, domains and ranges.
 
 mod alter;
 mod composite;
 mod domain;
-pub(crate) mod drop;
+
 pub(crate) mod enums;
 mod range;
+pub(crate) mod target;
 
 use sql_bind::{find_type_named, name_parts};
-use sql_catalog::{Acl, Catalog, ColumnDescriptor, Descriptor, RelationRef, TypeDefinition, TypeDescriptor};
+use sql_catalog::{Acl, Catalog, ColumnDescriptor, RelationRef, TypeDefinition, TypeDescriptor};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, TypeStatement};
@@ -21,7 +22,6 @@ use crate::names::{exists_already, place};
 use crate::types::user_type::alter::alter_type;
 use crate::types::user_type::composite::new_composite;
 use crate::types::user_type::domain::new_domain;
-use crate::types::user_type::drop::drop_types_named;
 use crate::types::user_type::enums::new_enum;
 
 /// Executes a statement about a type or a domain.
@@ -50,9 +50,6 @@ pub(crate) async fn run_type_statement(
         }
         TypeStatement::Alter { is_domain, name, change } => {
             alter_type(ddl, statement, name, *is_domain, change).await.map(|()| ("ALTER", *is_domain))?
-        }
-        TypeStatement::Drop { is_domain, if_exists, names, cascade } => {
-            drop_types_named(ddl, names, *is_domain, *if_exists, *cascade).await.map(|()| ("DROP", *is_domain))?
         }
     };
 
@@ -104,28 +101,6 @@ fn new_type(ddl: &Ddl<'_>, id: u32, (schema_id, name): (u32, String), definition
     }
 }
 
-/// COMMENT ON a type or a domain. Tables' copies of a type have no comment, so they do not change.
-pub(crate) async fn comment_on_type(
-    ddl: &mut Ddl<'_>,
-    name: &ObjectName,
-    is_domain: bool,
-    comment: Option<String>,
-) -> Result<(), SqlError> {
-    let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
-    match ddl.context().catalog.type_by_id(named.oid()) {
-        Some(ty) if is_domain && ty.domain().is_none() => {
-            Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{}\" is not a domain", ty.name)))
-        }
-        Some(_) if named.relation().is_some() => Err(SqlError::unsupported("a comment on the row type of a relation")),
-        Some(ty) => {
-            ddl.roles().require_ownership(ty.securable())?;
-            ddl.put_descriptor(Descriptor::Type(TypeDescriptor { comment, ..TypeDescriptor::clone(ty) })).await
-        }
-        None if named.is_from_extension() => Err(SqlError::unsupported("a comment on an extension's type")),
-        None => Err(SqlError::unsupported("a comment on an array type")),
-    }
-}
-
 /// Finds a user-defined type that is about to change.
 async fn type_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Option<PgType>, SqlError> {
     ddl.begin_ddl().await?;
@@ -167,7 +142,7 @@ pub(crate) fn check_indexable(catalog: &Catalog, column: &ColumnDescriptor) -> R
     }
 }
 
-fn check_name_is_free(catalog: &Catalog, ty: &TypeDescriptor) -> Result<(), SqlError> {
+pub(crate) fn check_name_is_free(catalog: &Catalog, ty: &TypeDescriptor) -> Result<(), SqlError> {
     match (catalog.type_in(ty.schema_id, &ty.name), catalog.relation(ty.schema_id, &ty.name)) {
         (Some(_), _) | (_, Some(RelationRef::Table(_))) => Err(type_exists(&ty.name)),
         _ if catalog.extension_type_in(ty.schema_id, &ty.name).is_some() => Err(type_exists(&ty.name)),

@@ -28,8 +28,10 @@ const IMPLIED_OPERATORS: [(&[&str], &[&str]); 6] = [
 /// The user-defined objects that an index expression may use. All numbers are OIDs.
 #[derive(Default)]
 pub struct Reachable {
-    /// The functions, operators and casts that it may execute. A call reaches all overloads that may take it.
+    /// The functions and operators that it may execute. A call reaches all overloads that may take it.
     pub functions: BTreeMap<u32, Arc<RoutineDescriptor>>,
+    /// The casts that it may apply and that call functions, each with its owner.
+    pub casts: BTreeMap<u32, u32>,
     /// Pairs of a caller and a callee among those, and whether the callee yields to other overloads.
     pub calls: BTreeMap<(u32, u32), bool>,
     /// The called names that match no function at all.
@@ -62,6 +64,11 @@ impl Reachable {
     pub fn of(catalog: &Catalog, column: &ColumnDescriptor) -> Self {
         let path = search_path(&column.function_settings).unwrap_or_default();
         Self::search(catalog, column, catalog.name_rules_of_index(column.scope.as_deref()), &path, Depth::Calls)
+    }
+
+    /// The OIDs of its functions, operators and casts.
+    pub fn executed(&self) -> impl Iterator<Item = u32> {
+        self.functions.keys().chain(self.casts.keys()).copied()
     }
 
     pub(super) fn search<'a>(
@@ -294,8 +301,16 @@ impl Search<'_> {
         let occurs = |ty: PgType| self.has_dynamic_sql || ty.user_oid().is_none_or(|id| self.found.types.contains(&id));
         let may_apply = |cast: &UserCast| occurs(cast.source) && occurs(cast.target);
         for cast in Vec::from_iter(self.catalog.user_casts(self.database_id).filter(may_apply)) {
-            if self.notes(cast.id) && cast.function.is_some() {
-                self.pending.extend(self.body_paths.iter().map(|path| (cast.id, path.clone())));
+            let owner = self.catalog.header(cast.id).and_then(|cast| cast.owner);
+            if !self.notes(cast.id) {
+                continue;
+            }
+            let Some((function, owner)) = cast.function.zip(owner) else { continue };
+
+            self.found.casts.insert(cast.id, owner);
+            for path in self.body_paths.clone() {
+                [cast.source, cast.target].into_iter().for_each(|ty| self.value_type(&ty.into(), &path));
+                self.pending.push((function, path));
             }
         }
     }

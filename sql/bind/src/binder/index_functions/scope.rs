@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_catalog::{Catalog, ColumnDescriptor, IndexScope, NamedObject, ScopeEntry};
+use sql_catalog::{CastDescriptor, Catalog, ColumnDescriptor, IndexScope, NamedObject, ScopeEntry};
 use sql_functions::FunctionContext;
 
 use super::reachable::{Depth, Reachable};
@@ -50,14 +50,15 @@ pub fn changed_scope(
         }
 
         // A new body may mean an overload that was ignored so far.
-        let mut bodies = now
+        let bodies = now
             .functions
             .values()
             .filter(|new| was.functions.get(&new.id).is_none_or(|old| !old.computes_same_as(new)));
-        bodies.any(|body| {
+        let casts = now.casts.iter().filter(|(id, _)| !was.casts.contains_key(id)).map(|(_, owner)| *owner);
+        bodies.map(|body| body.owner).chain(casts).any(|author| {
             is_new
                 || builder.is_trusted(object.owner)
-                || (body.owner == object.owner && builder.namesakes(now, object).iter().all(|own| *own == body.owner))
+                || (author == object.owner && builder.namesakes(now, object).iter().all(|own| *own == author))
         })
     });
 
@@ -115,7 +116,7 @@ impl Builder<'_> {
         schema.is_none_or(|schema| session.search_path.contains(&schema.name) || !stored.contains(&schema.name))
             || self.is_trusted(object.owner)
             || now.qualified.contains(&object.id)
-            || catalog.routine(object.id).is_some_and(|routine| routine.as_cast().is_some())
+            || catalog.get::<CastDescriptor>(object.id).is_some()
     }
 
     fn provides_missing(&self, now: &Reachable, object: NamedObject<'_>) -> bool {
@@ -132,7 +133,8 @@ impl Builder<'_> {
 
         let is_overload = catalog
             .routine(object.id)
-            .is_some_and(|routine| routine.operator.is_some() || has_built_in_name(&routine.name));
+            .is_some_and(|routine| routine.operator.is_some() || has_built_in_name(&routine.name))
+            || catalog.get::<CastDescriptor>(object.id).is_some();
         former.is_some() || (namesakes.is_empty() && !is_table && !is_overload)
     }
 

@@ -15,7 +15,7 @@ impl Context {
         self.catalog.routines().filter(|routine| routine.operator.is_none() && self.is_own_schema(routine.schema_id))
     }
 
-    /// The user-defined operators and casts of the session's database.
+    /// The user-defined operators of the session's database.
     pub fn user_operators(&self) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
         self.catalog.routines().filter(|routine| routine.operator.is_some() && self.is_own_schema(routine.schema_id))
     }

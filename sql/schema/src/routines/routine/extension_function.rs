@@ -1,10 +1,10 @@
 //! ALTER FUNCTION of an extension's function. A stable one may be declared immutable, so that indexes can use it.
 
 use sql_bind::name_parts;
-use sql_catalog::ExtensionDescriptor;
+use sql_catalog::{CatalogObject, ExtensionDescriptor};
 use sql_error::{SqlError, code};
 use sql_functions::Volatility;
-use sql_parser::{ObjectClass, RoutineChange, RoutineName, RoutineOption};
+use sql_parser::{ObjectClass, RoutineName, RoutineOption};
 
 use super::{parameters_of, routine_named, routine_schemas};
 use crate::context::Ddl;
@@ -13,10 +13,9 @@ use crate::context::Ddl;
 pub(super) fn altered_extension(
     ddl: &mut Ddl<'_>,
     named: &RoutineName,
-    change: &RoutineChange,
+    options: &[RoutineOption],
 ) -> Result<Option<ExtensionDescriptor>, SqlError> {
-    let (RoutineChange::Options(options), Some(parameters)) = (change, &named.parameters) else { return Ok(None) };
-    let [RoutineOption::Volatility(wanted)] = &options[..] else { return Ok(None) };
+    let ([RoutineOption::Volatility(wanted)], Some(parameters)) = (options, &named.parameters) else { return Ok(None) };
     // Only the functions of extensions that need cluster version 5 are refused like this, so no other gate is needed.
     let is_refused = routine_named(ddl, named).is_err_and(|error| error.code == code::FEATURE_NOT_SUPPORTED);
     if !is_refused || !matches!(named.class, ObjectClass::Function | ObjectClass::Routine) {
@@ -31,7 +30,7 @@ pub(super) fn altered_extension(
     let found =
         context.extension_function(&name, &inputs).filter(|(extension, _)| schemas.contains(&extension.schema_id));
     let Some((extension, member)) = found else { return Ok(None) };
-    ddl.roles().require_ownership(extension.securable())?;
+    ddl.roles().require_owner(extension.header())?;
     ddl.strict_roles().require_superuser("alter an extension's function")?;
 
     let mut extension = extension.clone();

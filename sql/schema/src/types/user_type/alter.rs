@@ -3,18 +3,16 @@
 use sql_bind::normalize;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, TypeChange};
-use sql_types::PgType;
 use sqlparser::ast::ObjectName;
 
 use super::composite::{alter_attributes, rename_attribute};
 use super::domain::alter_domain;
 use super::enums::{add_label, rename_label};
-use super::{check_name_is_free, type_named, undefined_type};
-use crate::change::type_change::{Alteration, alterable_type, put_type};
+use super::target::type_to_alter;
+use crate::change::type_change::Alteration;
 use crate::context::Ddl;
-use crate::objects::ownership::{is_role, new_owner};
-use crate::objects::schema::new_schema;
 
+/// Applies a change that affects the type's values, and so the tables that use it.
 pub(super) async fn alter_type(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -22,56 +20,7 @@ pub(super) async fn alter_type(
     is_domain: bool,
     change: &TypeChange,
 ) -> Result<(), SqlError> {
-    let Some(named) = type_named(ddl, name).await? else { return Err(undefined_type(name)?) };
-    if named.is_from_extension() {
-        return Err(SqlError::unsupported("altering an extension's type"));
-    }
-    if let Some(ty) = ddl.catalog().type_by_id(named.oid())
-        && !matches!(change, TypeChange::SetOwner(owner) if is_role(ddl, owner, ty.owner))
-    {
-        ddl.roles().require_ownership(ty.securable())?;
-    }
-
-    if ddl.catalog().is_region_type(named.oid()) && !matches!(change, TypeChange::SetOwner(_)) {
-        return Err(crate::objects::region_type::protected("alter", code::WRONG_OBJECT_TYPE));
-    }
-
-    let mut ty = alterable_type(&ddl.catalog(), named)?;
-    if is_domain && ty.domain().is_none() {
-        return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("{named} is not a domain")));
-    }
-
-    match change {
-        TypeChange::Rename(name) => {
-            ty.name = normalize(name);
-            ty.named_at_version = ddl.naming_version();
-            check_name_is_free(&ddl.catalog(), &ty)?;
-        }
-        TypeChange::SetSchema(schema) => {
-            let schema_id = new_schema(ddl, schema, ty.schema_id)?;
-            if std::mem::replace(&mut ty.schema_id, schema_id) != schema_id {
-                check_name_is_free(&ddl.catalog(), &ty)?;
-            }
-        }
-        TypeChange::SetOwner(owner) if is_role(ddl, owner, ty.owner) => return Ok(()),
-        TypeChange::SetOwner(owner) => {
-            let new = new_owner(ddl, owner, ty.schema_id)?;
-            ty.acl.change_owner(std::mem::replace(&mut ty.owner, new), new);
-        }
-        _ => return alter_definition(ddl, statement, named, change).await,
-    }
-
-    // Tables use neither the name nor the owner in their copies of the type, so they are not locked.
-    put_type(ddl, ty).await
-}
-
-/// Applies a change that affects the type's values, and so the tables that use it.
-async fn alter_definition(
-    ddl: &mut Ddl<'_>,
-    statement: &Statement,
-    named: PgType,
-    change: &TypeChange,
-) -> Result<(), SqlError> {
+    let named = type_to_alter(ddl, name, is_domain, None).await?;
     let mut alteration = Alteration::begin(ddl, named).await?;
     let ty = &mut alteration.ty;
 

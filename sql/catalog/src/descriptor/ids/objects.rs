@@ -1,9 +1,9 @@
 //! The OIDs in and of collations and text search objects.
 
-use sql_catalog::{IndexColumn, ObjectDefinition, SchemaObject};
 use sql_types::{Collation, KeyCollation};
 
-use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::{IndexColumn, ObjectDefinition, SchemaObject};
 
 visit_fields! {
     SchemaObject {

@@ -1,13 +1,13 @@
 //! The OIDs in types and resolved definitions.
 
-use sql_catalog::definition::{
+use sql_types::{Domain, Field, PgType, Type};
+
+use crate::definition::{
     Call, Callee, Constant, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind, StoredDefinition,
     Tree,
 };
-use sql_catalog::{PartitionBound, RangeDatum};
-use sql_types::{Domain, Field, PgType, Type};
-
-use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::{PartitionBound, RangeDatum};
 
 visit_fields! {
     // `fields` is never stored.
@@ -29,8 +29,12 @@ visit_fields! {
 
 impl VisitIds for PgType {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
-        if let PgType::User(_, oid) | PgType::UserArray(_, oid) = self {
-            visit(IdKind::Reference, oid);
+        let ty = *self;
+        match self {
+            PgType::User(_, oid) | PgType::UserArray(_, oid) => visit(IdKind::Type(ty), oid),
+            // The types of extensions have the same OIDs everywhere.
+            _ if ty.is_from_extension() => visit(IdKind::Type(ty), &mut ty.oid()),
+            _ => {}
         }
     }
 }

@@ -1,16 +1,15 @@
 //! The OIDs in descriptors.
 
-use sql_catalog::{
+use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::{
     Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, ConstraintTrigger, Counter,
-    DatabaseDescriptor, DatabaseRegions, DefaultPrivileges, Dependency, Descriptor, DomainDefinition, EnumLabel,
+    DatabaseDescriptor, DatabaseRegions, DefaultPrivileges, Dependency, DomainDefinition, EnumLabel,
     ExtensionDescriptor, ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor,
     RoleDescriptor, RoutineDescriptor, RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor, StandardBody,
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
 };
-use sql_catalog::{AggregateDefinition, AggregateMode, BuiltInAcls, IndexScope, OperatorDefinition, ScopeEntry};
-
-use super::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
+use crate::{AggregateDefinition, AggregateMode, BuiltInAcls, IndexScope, OperatorDefinition, ScopeEntry};
 
 visit_fields! {
     DatabaseDescriptor {
@@ -123,22 +122,6 @@ visit_fields! {
 impl VisitIds for BuiltInAcls {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
         self.0.iter_mut().for_each(|(_, acl)| acl.visit_ids(visit));
-    }
-}
-
-impl VisitIds for Descriptor {
-    fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
-        match self {
-            Descriptor::Database(database) => database.visit_ids(visit),
-            Descriptor::Schema(schema) => schema.visit_ids(visit),
-            Descriptor::Table(table) => table.visit_ids(visit),
-            Descriptor::Sequence(sequence) => sequence.visit_ids(visit),
-            Descriptor::Type(ty) => ty.visit_ids(visit),
-            Descriptor::Object(object) => object.visit_ids(visit),
-            Descriptor::Role(role) => role.visit_ids(visit),
-            Descriptor::Routine(routine) => routine.visit_ids(visit),
-            Descriptor::Extension(extension) => extension.visit_ids(visit),
-        }
     }
 }
 

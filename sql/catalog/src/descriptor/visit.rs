@@ -1,26 +1,28 @@
-//! The traversal of OIDs.
+//! The visitor over the OIDs in a descriptor. Dependencies, RESTORE and template copies are derived from it.
 
-use std::collections::BTreeSet;
-
-use sql_catalog::{Descriptor, FIRST_USER_ID, TypeDescriptor};
+use sql_types::PgType;
 
 /// The meaning of an OID where it is stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum IdKind {
+pub enum IdKind {
     /// The OID of the descriptor, or of one of its parts.
     Own,
     /// A reference to an object.
     Reference,
+    /// A reference to this type. For an array of a user-defined type, the OID is that of the element.
+    Type(PgType),
     /// A reference to a role.
     Role,
     /// A value of `regclass` or another OID alias type.
     Value,
 }
 
-pub(super) type Visitor<'a> = dyn FnMut(IdKind, &mut u32) + 'a;
+/// Is called with each OID, and may replace it.
+pub type Visitor<'a> = dyn FnMut(IdKind, &mut u32) + 'a;
 
 /// A structure that contains OIDs. `u32` does not implement it, since column IDs and counts have that type too.
-pub(super) trait VisitIds {
+pub trait VisitIds {
+    /// Visits all OIDs.
     fn visit_ids(&mut self, visit: &mut Visitor<'_>);
 }
 
@@ -79,21 +81,3 @@ macro_rules! visit_fields {
     )*};
 }
 pub(super) use visit_fields;
-
-/// The OIDs that were allocated for a descriptor and its parts.
-pub(crate) fn defined_ids(descriptor: &Descriptor) -> BTreeSet<u32> {
-    let mut ids = BTreeSet::from([descriptor.id()]);
-    let mut descriptor = descriptor.clone();
-    match &mut descriptor {
-        Descriptor::Table(table) => table.types.clear(),
-        Descriptor::Type(ty) => ids.extend(ty.id..ty.id.saturating_add(TypeDescriptor::OIDS)),
-        _ => {}
-    }
-
-    descriptor.visit_ids(&mut |kind, id| {
-        if kind == IdKind::Own && *id >= FIRST_USER_ID {
-            ids.insert(*id);
-        }
-    });
-    ids
-}

@@ -1,0 +1,134 @@
+//! Resolves the object that a statement names. Ownership is checked afterwards.
+
+use sql_bind::dml::find_column;
+use sql_bind::{find_relation, name_parts, normalize};
+use sql_catalog::dependency::{ObjectAddress, Part};
+use sql_catalog::{CatalogPart, RelationRef};
+use sql_context::ObjectClass;
+use sql_error::{SqlError, code};
+use sql_parser::{HeaderChange, ObjectTarget};
+use sqlparser::ast::{ObjectName, ObjectType, Owner};
+
+use crate::access::role::role_to_change;
+use crate::context::Ddl;
+use crate::names::resolve;
+use crate::objects::extension::extension_named;
+use crate::objects::schema::{database_named, schema_named};
+use crate::routines::cast::cast_named;
+use crate::routines::routine::{routine_named, routine_to_drop};
+use crate::tables::alter::constraint_named;
+use crate::tables::statistics::find_statistics;
+use crate::tables::trigger::find_part;
+use crate::types::schema_object::object_named;
+use crate::types::user_type::target::{type_to_alter, type_to_comment_on, type_to_drop};
+
+/// What the statement does. It decides how built-in and derived objects are refused.
+#[derive(Clone, Copy)]
+pub(super) enum Action<'a> {
+    Comment,
+    Alter(&'a HeaderChange),
+    Drop { if_exists: bool },
+}
+
+pub(super) async fn find(
+    ddl: &mut Ddl<'_>,
+    target: &ObjectTarget,
+    action: Action<'_>,
+) -> Result<ObjectAddress, SqlError> {
+    ddl.host.begin().await?;
+    let id = match target {
+        ObjectTarget::Relation(kind, name) => return relation(ddl, *kind, name),
+        ObjectTarget::Column(name) => return column(ddl, name),
+        ObjectTarget::Named(kind, name) => return named(ddl, kind, name, action).await,
+        ObjectTarget::Part(part) => return find_part(ddl, part),
+        ObjectTarget::Constraint(name, table) => {
+            let table = find_relation(&ddl.catalog(), &ddl.view(), &name_parts(table)?)?;
+            return Ok(ObjectAddress::new(table.id, Part::Constraint(constraint_named(&table, &normalize(name))?)));
+        }
+        ObjectTarget::Statistics(name) => {
+            let (table, position) = find_statistics(ddl, name).await?;
+            return Ok(ObjectAddress::new(table.id, Part::Statistics(table.statistics[position].id)));
+        }
+        ObjectTarget::Role(name) => role_to_change(ddl, &Owner::Ident(name.clone())).await?.id,
+        ObjectTarget::Cast(types) => cast_named(ddl, types).await?,
+        ObjectTarget::Routine(name) => {
+            ddl.begin_ddl().await?;
+            match action {
+                Action::Drop { if_exists } => routine_to_drop(ddl, name, if_exists)?,
+                _ => routine_named(ddl, name)?.id,
+            }
+        }
+    };
+    Ok(ObjectAddress::whole(id))
+}
+
+async fn named(
+    ddl: &mut Ddl<'_>,
+    kind: &str,
+    name: &ObjectName,
+    action: Action<'_>,
+) -> Result<ObjectAddress, SqlError> {
+    let database_id = ddl.activity.database_id;
+    ddl.begin_ddl_of(if kind == "database" { CatalogPart::Databases } else { CatalogPart::Database(database_id) })
+        .await?;
+    let own = name_parts(name)?.pop().unwrap_or_default();
+    let is_domain = kind == "domain";
+
+    let id = match (kind, action) {
+        ("database", _) => database_named(ddl, &own)?.id,
+        ("schema", _) => schema_named(ddl, &own)?.id,
+        ("extension", _) => extension_named(ddl, &own)?.id,
+        ("type" | "domain", Action::Drop { .. }) => return type_to_drop(ddl, name, is_domain).await,
+        ("type" | "domain", Action::Comment) => type_to_comment_on(ddl, name, is_domain).await?,
+        ("type" | "domain", Action::Alter(change)) => {
+            let new_owner = if let HeaderChange::SetOwner(owner) = change { Some(owner) } else { None };
+            type_to_alter(ddl, name, is_domain, new_owner).await?.oid()
+        }
+        _ if let Some(class) = ObjectClass::ALL.into_iter().find(|class| class.name() == kind) => {
+            object_named(ddl, class, name, matches!(action, Action::Drop { .. }))?
+        }
+        // The names of the other kinds are unique in the database.
+        _ => {
+            let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("{kind} \"{own}\" does not exist"));
+            ddl.catalog().object_named(database_id, kind, &own).ok_or_else(missing)?.id
+        }
+    };
+    Ok(ObjectAddress::whole(id))
+}
+
+fn relation(ddl: &Ddl<'_>, kind: ObjectType, name: &ObjectName) -> Result<ObjectAddress, SqlError> {
+    let catalog = ddl.catalog();
+    let asked = kind.to_string().to_lowercase();
+
+    match resolve(&catalog, &ddl.view(), name)? {
+        (None, name) => Err(SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
+        (Some(RelationRef::Index { table, index }), _) if kind == ObjectType::Index => {
+            Ok(ObjectAddress::new(table, Part::Index(index)))
+        }
+        (Some(RelationRef::Table(id) | RelationRef::Sequence(id)), _)
+            if catalog.header(id).is_some_and(|found| found.kind.word == asked) =>
+        {
+            Ok(ObjectAddress::whole(id))
+        }
+        _ => {
+            let own = name_parts(name)?.pop().unwrap_or_default();
+            let article = if kind == ObjectType::Index { "an" } else { "a" };
+            Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{own}\" is not {article} {asked}")))
+        }
+    }
+}
+
+fn column(ddl: &Ddl<'_>, name: &ObjectName) -> Result<ObjectAddress, SqlError> {
+    let mut parts = name_parts(name)?;
+    let column = parts.pop().filter(|_| !parts.is_empty());
+    let column = column.ok_or_else(|| SqlError::syntax("column name must be qualified"))?;
+
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let names = Vec::from_iter(parts.iter().map(String::as_str));
+    if let Some(RelationRef::Composite(_)) = catalog.resolve(view.database_id, &view.search_path, &names)? {
+        return Err(SqlError::unsupported("a comment on an attribute of a type"));
+    }
+
+    let table = find_relation(&catalog, &view, &parts)?;
+    Ok(ObjectAddress::new(table.id, Part::Column(table.columns[find_column(&table, &column)?].id)))
+}
