@@ -9,7 +9,7 @@ use super::address::{Edge, ObjectAddress, Part};
 use crate::FIRST_USER_ID;
 use crate::definition::{Reference, StoredDefinition};
 use crate::descriptor::{
-    ColumnDescriptor, Descriptor, IdKind, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor,
+    ColumnDescriptor, Descriptor, IdKind, IndexDescriptor, RoutineDescriptor, RoutineType, TableDescriptor, TablePart,
     TypeDefinition, TypeDescriptor, ViewDefinition, VisitIds,
 };
 use crate::operator_class::OperatorClass;
@@ -33,6 +33,44 @@ impl Descriptor {
             other => edges.references(other.clone()),
         }
         edges.finish()
+    }
+
+    /// The expressions and queries that belong to one part of this object.
+    pub fn definitions_of(&self, part: Part) -> Vec<&StoredDefinition> {
+        let table = match (self, part) {
+            (Descriptor::Table(table), _) => table,
+            (Descriptor::Type(ty), Part::Default(_)) => {
+                return Vec::from_iter(ty.domain().and_then(|own| own.default.as_ref()));
+            }
+            (Descriptor::Type(ty), Part::Constraint(id)) => {
+                let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks);
+                return checks.filter(|check| check.id == id).map(|check| &check.expression).collect();
+            }
+            (Descriptor::Type(_), _) => return Vec::new(),
+            _ => return self.stored_definitions(),
+        };
+
+        let queries = |wanted: TablePart| {
+            table.definitions().filter(|(own, _)| *own == wanted).map(|(_, own)| &own.query).collect()
+        };
+        match part {
+            Part::Rule => queries(TablePart::Whole),
+            Part::Trigger(id) => queries(TablePart::Trigger(id)),
+            Part::Policy(id) => queries(TablePart::Policy(id)),
+            Part::Constraint(id) => table.checks.iter().filter(|own| own.id == id).map(|own| &own.expression).collect(),
+            Part::Default(id) => {
+                table.column_by_id(id).into_iter().flat_map(|own| own.default.iter().chain(&own.generated)).collect()
+            }
+            Part::Whole => {
+                table.partition_columns().filter(|own| own.is_virtual()).flat_map(|own| &own.generated).collect()
+            }
+            Part::Index(id) => {
+                let ids = table.all_indexes().filter(|own| own.id == id).flat_map(IndexDescriptor::declared_column_ids);
+                let columns = ids.filter_map(|id| table.column_by_id(id));
+                columns.filter(|own| own.is_virtual()).flat_map(|own| &own.generated).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 }
 

@@ -1,9 +1,9 @@
 //! What an entry of `pg_depend` stands for, in words.
 
-use sql_catalog::Table;
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::pg_catalog::{Context, layout};
+use sql_catalog::{ObjectKind, Table};
 use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_types::{Datum, Names};
@@ -41,6 +41,7 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         "pg_constraint" if let Some(description) = part() => return Ok(Datum::Text(description)),
         "pg_constraint" => ("constraint", name("conname")),
         "pg_attrdef" | "pg_trigger" | "pg_policy" | "pg_rewrite" => return Ok(optional(part())),
+        "pg_default_acl" => ("default privileges", default_privileges(context, id)),
         "pg_statistic_ext" => ("statistics object", context.statistics_name(id)),
         _ if context.catalog.header(id).is_some_and(|object| object.kind.system_table == class) => {
             return Ok(optional(describe_object(context, ObjectAddress::whole(id))));
@@ -49,6 +50,20 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         _ => return Err(SqlError::unsupported(format!("pg_describe_object of an object in {class}"))),
     };
     Ok(optional(rest.map(|rest| format!("{kind} {rest}"))))
+}
+
+fn default_privileges(context: &Context, id: u32) -> Option<String> {
+    let database = context.catalog.database_by_id(context.session.database_id)?;
+    let defaults = database.default_privileges.iter().find(|defaults| defaults.id == id)?;
+    let kind = match defaults.kind {
+        ObjectKind::Sequence => "sequences",
+        ObjectKind::Routine => "functions",
+        ObjectKind::Type => "types",
+        ObjectKind::Schema => "schemas",
+        _ => "relations",
+    };
+    let place = context.schema_name_of(defaults.schema_id).map(|name| format!(" in schema {name}")).unwrap_or_default();
+    Some(format!("on new {kind} belonging to role {}{place}", context.catalog.role_name(defaults.role)))
 }
 
 /// A column of the row of this OID in a system table.

@@ -5,7 +5,7 @@ use sql_catalog::{Extension, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
-use super::{ARRAY_FUNCTIONS, ARRAY_SUBSCRIPTS, Maker, Rows, TRUE, char, class_id, int2, oid, text};
+use super::{ARRAY_FUNCTIONS, ARRAY_SUBSCRIPTS, Maker, Rows, TRUE, char, int2, oid, text};
 
 /// The OID of the language `c`.
 const LANGUAGE_C: u32 = 13;
@@ -16,7 +16,7 @@ pub(super) fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_type" => pg_type,
         "pg_proc" => pg_proc,
         "pg_operator" => pg_operator,
-        "pg_depend" => pg_depend,
+
         _ => return None,
     })
 }
@@ -143,25 +143,6 @@ fn pg_operator(table: &SystemTable, context: &Context) -> Vec<Row> {
             oid(member.result),
             oid(function),
         ]);
-    }
-    rows.finish()
-}
-
-/// These rows tell pg_dump and migration tools to leave the members to CREATE EXTENSION.
-fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let mut rows = Rows::new(table, ["classid", "objid", "refclassid", "refobjid", "deptype"]);
-
-    for extension in context.extensions() {
-        for ty in context.catalog.extension_types(extension.id) {
-            let (class, owner, kind) =
-                ty.element().map_or(("pg_extension", extension.id, 'e'), |element| ("pg_type", element.oid(), 'i'));
-            rows.push([class_id("pg_type"), oid(ty.oid()), class_id(class), oid(owner), char(kind)]);
-        }
-    }
-
-    for (extension, member) in context.extension_members() {
-        let class = if member.operator_of.is_some() { "pg_operator" } else { "pg_proc" };
-        rows.push([class_id(class), oid(member.oid), class_id("pg_extension"), oid(extension.id), char('e')]);
     }
     rows.finish()
 }
