@@ -3,10 +3,14 @@
 //! A built-in name normally hides a user's object. An upgrade must not change what a name means, so routines and types
 //! record the cluster version at which they were named, and keep precedence over the built-ins that it lacked.
 //!
+//! While a session reports PostgreSQL 15, even a routine that is created later takes precedence over the built-in functions
+//! that version 5 lacked: programs for that PostgreSQL define their own `uuidv7` or `any_value`.
+//!
 //! The lists never change. A new built-in name needs no entry, because it is new by being absent.
 
 use kv_types::version::ClusterVersion;
 use sql_context::SessionBase;
+use sql_types::PgType;
 
 use crate::{Catalog, RoutineDescriptor};
 
@@ -15,7 +19,7 @@ pub struct ReleasedNames {
     version: ClusterVersion,
     /// Includes the implemented functions of extensions; from version 5 on, also aggregates and window functions.
     functions: &'static str,
-    /// Overloads that later releases added to those functions, by their number of arguments.
+    /// Overloads that the next release added to those functions, by their number of arguments.
     later_overloads: &'static [(&'static str, usize)],
     types: &'static str,
 }
@@ -32,7 +36,13 @@ pub const VERSION_4: ReleasedNames = ReleasedNames {
 pub const VERSION_5: ReleasedNames = ReleasedNames {
     version: ClusterVersion(5),
     functions: include_str!("released_names/version_5_functions.txt"),
-    later_overloads: &[],
+    later_overloads: &[
+        ("generate_series", 4),
+        ("json_strip_nulls", 2),
+        ("jsonb_strip_nulls", 2),
+        ("random", 2),
+        ("timezone", 1),
+    ],
     types: include_str!("released_names/version_5_types.txt"),
 };
 
@@ -41,7 +51,19 @@ const RELEASES: &[ReleasedNames] = &[VERSION_4, VERSION_5];
 impl ReleasedNames {
     /// Whether the release resolved a call with this many arguments among its built-in functions.
     pub fn has_function(&self, name: &str, arguments: usize) -> bool {
-        self.functions.lines().any(|known| known == name) && !self.later_overloads.contains(&(name, arguments))
+        let mut since = RELEASES.iter().filter(|release| release.version >= self.version);
+        self.functions.lines().any(|known| known == name)
+            && since.all(|release| !release.later_overloads.contains(&(name, arguments)))
+    }
+
+    /// The same for arguments of these types. The overloads that differ only in a type came after version 5.
+    pub fn has_call(&self, name: &str, given: &[PgType]) -> bool {
+        let is_later = match (name, given) {
+            ("min" | "max", [ty]) => *ty == PgType::Bytea || ty.is_row(),
+            ("reverse", [ty]) => *ty == PgType::Bytea,
+            _ => false,
+        };
+        !is_later && self.has_function(name, given.len())
     }
 
     /// The release of a descriptor's `named_at_version`; `None` for the current one.

@@ -111,6 +111,8 @@ pub struct State {
     pub tls: Option<Box<TlsDetails>>,
     /// How many functions of triggers run, one within the other.
     pub trigger_depth: u16,
+    /// The authentication method and identity, as `system_user` gives them; `None` for a trusted client.
+    pub system_user: Option<String>,
 }
 
 /// An encrypted connection, as `pg_stat_ssl` shows it.

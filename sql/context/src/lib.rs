@@ -4,6 +4,7 @@
 
 pub mod activity;
 pub mod apart;
+mod ascending_clock;
 mod cancel;
 mod changed_view;
 mod column;
@@ -20,6 +21,7 @@ pub mod timeouts;
 mod user;
 mod view;
 
+pub use ascending_clock::AscendingClock;
 pub use cancel::CancelToken;
 pub use changed_view::ChangedView;
 pub use column::{Column, Row};

@@ -38,9 +38,14 @@ impl SeededRandom {
         self.0.lock().is_some()
     }
 
-    /// The next number in `[0, 1)`; `None` if the session has set no seed.
+    /// The next 64 bits; `None` if the session has set no seed.
+    pub fn draw_bits(&self) -> Option<u64> {
+        Some(self.0.lock().as_mut()?.next_u64())
+    }
+
+    /// The same as a number in `[0, 1)`.
     pub fn draw(&self) -> Option<f64> {
-        let bits = self.0.lock().as_mut()?.next_u64() >> (u64::BITS - FRACTION_BITS);
+        let bits = self.draw_bits()? >> (u64::BITS - FRACTION_BITS);
         Some(bits as f64 / (1_u64 << FRACTION_BITS) as f64)
     }
 }

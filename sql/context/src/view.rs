@@ -42,6 +42,8 @@ pub struct SessionBase {
     pub random: clock::Random,
     /// Where hidden row IDs come from.
     pub row_ids: Arc<RowIds>,
+    /// The time for `uuidv7`.
+    pub uuid_clock: Arc<crate::AscendingClock>,
     /// How far back a read must lie for followers to serve it.
     pub follower_read_delay: std::time::Duration,
     /// The `region` tier of this node's locality.

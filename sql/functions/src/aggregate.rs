@@ -61,8 +61,12 @@ const NAMES: [(Kind, &str); 16] = [
     (Kind::Array, "array_agg"),
     (Kind::RangeUnion, "range_agg"),
     (Kind::RangeIntersection, "range_intersect_agg"),
-    (Kind::JsonArray, "json_agg jsonb_agg"),
-    (Kind::JsonObject, "json_object_agg jsonb_object_agg"),
+    (Kind::JsonArray, "json_agg jsonb_agg json_agg_strict jsonb_agg_strict"),
+    (
+        Kind::JsonObject,
+        "json_object_agg json_object_agg_strict json_object_agg_unique json_object_agg_unique_strict \
+         jsonb_object_agg jsonb_object_agg_strict jsonb_object_agg_unique jsonb_object_agg_unique_strict",
+    ),
     (Kind::Spread, "stddev stddev_samp stddev_pop variance var_samp var_pop"),
     (
         Kind::Regression,
@@ -106,7 +110,8 @@ impl AggregateFunction {
             (Kind::Min | Kind::Max, [PgType::Name]) | (Kind::Min | Kind::Max | Kind::AnyValue, [Unknown | Varchar]) => {
                 (Some(Text), Text.into())
             }
-            (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid | PgType::Xid8]) => (None, given[0].into()),
+            (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid | PgType::Xid8 | Bytea]) => (None, given[0].into()),
+            (Kind::Min | Kind::Max, [ty]) if ty.is_row() => (None, Type { domain: None, ..args[0].clone() }),
             (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
             (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'G' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })

@@ -2,6 +2,7 @@
 //!
 //! Source: PostgreSQL 15 manual, 9.19 (array functions and operators).
 
+pub mod order;
 mod subscripts;
 
 use std::borrow::Cow;
@@ -54,6 +55,7 @@ fn within(needle: &Datum, values: &[Datum]) -> bool {
 
 pub(super) fn register(r: &mut Registry) {
     measures(r);
+    order::register(r);
     subscripts::register(r);
     searches(r);
     comparisons(r);

@@ -51,6 +51,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
     let others = [
         degrees::register,
         math::register,
+        crate::random::register,
         specials::register,
         geometry::register,
         series::register,

@@ -3,7 +3,7 @@
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use sql_types::Datum;
-use sql_types::PgType::{Bytea, Text};
+use sql_types::PgType::{Bytea, Int8, Text};
 
 use super::registry::{Registry, text};
 
@@ -25,6 +25,8 @@ pub(super) fn register(r: &mut Registry) {
             Ok(Datum::Text(hex))
         });
     }
+    r.strict("crc32", &[Bytea], Int8, |_, a| Ok(Datum::Int8(crc32fast::hash(bytes(&a[0])).into())));
+    r.strict("crc32c", &[Bytea], Int8, |_, a| Ok(Datum::Int8(crc32c::crc32c(bytes(&a[0])).into())));
     r.strict("sha224", &[Bytea], Bytea, |_, a| Ok(Datum::Bytea(digest::<Sha224>(bytes(&a[0])))));
     r.strict("sha256", &[Bytea], Bytea, |_, a| Ok(Datum::Bytea(digest::<Sha256>(bytes(&a[0])))));
     r.strict("sha384", &[Bytea], Bytea, |_, a| Ok(Datum::Bytea(digest::<Sha384>(bytes(&a[0])))));

@@ -95,6 +95,7 @@ fn date_trunc(name: &str, value: &Datum, zone: &TimeZone) -> Result<Datum, SqlEr
             // Where clocks are set back, an hour comes twice: what is cut within a day stays in the same one.
             Ok(Datum::TimestampTz(if unit < Unit::Day { instant - (local - cut) } else { local_to_utc(cut, zone) }))
         }
+        (Datum::Interval(span), Some(unit)) if unit != Unit::Week && !span.is_finite() => Ok(value.clone()),
         (Datum::Interval(value), Some(unit)) if unit != Unit::Week => {
             let months = |size: i32| Interval::new(value.months / size * size, 0, 0);
             Ok(Datum::Interval(match unit {
@@ -123,6 +124,11 @@ fn date_part(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
 fn extract(call: &Call<'_>, name: &str, value: &Datum) -> Result<Datum, SqlError> {
     let field = Field::named(name).ok_or_else(|| unit_error(name, value, false))?;
     let number = match (value, field) {
+        (Datum::Interval(span), Field::Unit(_) | Field::Epoch) if !span.is_finite() => {
+            let infinity = if span.months > 0 { Numeric::Infinity } else { Numeric::NegativeInfinity };
+            let is_unbounded = matches!(field, Field::Unit(Unit::Hour | Unit::Day));
+            return Ok(if is_unbounded { Datum::Numeric(infinity) } else { of_infinity(field, infinity) });
+        }
         (Datum::Interval(value), _) => of_interval(field, *value),
         (Datum::Time(micros), _) => of_time(field, *micros),
         (Datum::Date(_), _) if field.is_of_zone() || matches!(field, Field::Unit(unit) if unit < Unit::Day) => None,
@@ -211,6 +217,7 @@ fn of_interval(field: Field, value: Interval) -> Option<Numeric> {
     let (years, months) = (i64::from(value.months / 12), i64::from(value.months % 12));
     Some(Numeric::from(match field {
         Field::Unit(Unit::Day) => value.days.into(),
+        Field::Unit(Unit::Week) => (value.days / 7).into(),
         Field::Unit(Unit::Month) => months,
         Field::Unit(Unit::Quarter) => months / 3 + 1,
         Field::Unit(Unit::Year) => years,

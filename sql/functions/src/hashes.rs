@@ -9,7 +9,11 @@ use sql_types::{Datum, PgType};
 use super::registry::{Arg, Call, Registry, Ret};
 
 /// The names of the 32-bit function and of the seeded 64-bit function for each type.
-const FUNCTIONS: [(&str, &str, Arg); 21] = [
+const FUNCTIONS: [(&str, &str, Arg); 25] = [
+    ("hashbool", "hashboolextended", Arg::Is(PgType::Bool)),
+    ("hashbytea", "hashbyteaextended", Arg::Is(PgType::Bytea)),
+    ("hashdate", "hashdateextended", Arg::Is(PgType::Date)),
+    ("timestamptz_hash", "timestamptz_hash_extended", Arg::Is(PgType::TimestampTz)),
     ("hashint2", "hashint2extended", Arg::Is(PgType::Int2)),
     ("hashint4", "hashint4extended", Arg::Is(PgType::Int4)),
     ("hashint8", "hashint8extended", Arg::Is(PgType::Int8)),

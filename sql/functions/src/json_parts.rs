@@ -16,7 +16,11 @@ const JSON_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Json)];
 pub(super) const TEXT_MEMBER: &[(&str, PgType)] = &[("key", Text), ("value", Text)];
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("json_strip_nulls", &[Json], Json, |_, a| Ok(Datum::Json(without_nulls(document(a)))));
+    for args in [&[Json][..], &[Json, PgType::Bool]] {
+        r.strict("json_strip_nulls", args, Json, |_, a| {
+            Ok(Datum::Json(without_nulls(document(a), a.get(1) == Some(&Datum::Bool(true)))))
+        });
+    }
     for (result, one, many, function) in
         [(Json, "->", "#>", "json_extract_path"), (Text, "->>", "#>>", "json_extract_path_text")]
     {
@@ -81,7 +85,7 @@ fn members(value: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Removes whitespace and null members. It does not recurse, because `json` may nest to any depth.
-fn without_nulls(document: &str) -> String {
+fn without_nulls(document: &str, in_arrays: bool) -> String {
     let mut out = String::new();
     let mut rest = document.chars();
     let mut last_string_start = 0;
@@ -103,7 +107,11 @@ fn without_nulls(document: &str) -> String {
                 out.truncate(last_string_start - usize::from(out[..last_string_start].ends_with(',')));
                 rest = after.chars();
             }
-            ',' if out.ends_with('{') => {}
+            'n' if in_arrays && out.ends_with(['[', ',']) => {
+                out.truncate(out.trim_end_matches(',').len());
+                rest.nth("ull".len() - 1);
+            }
+            ',' if out.ends_with(['{', '[']) => {}
             _ if next.is_ascii_whitespace() => {}
             _ => out.push(next),
         }

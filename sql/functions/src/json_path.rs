@@ -4,11 +4,12 @@
 //!   'lax $.a[*] ? (@ > $min)' ─ parse ─▶ Path ─ evaluate ─▶ a sequence of items, or a truth of three values
 //! ```
 //!
-//! The methods `datetime()` and `keyvalue()` are refused.
-//!
-//! Source: PostgreSQL 15 manual, 9.16.2.
+//! Source: PostgreSQL 18 manual, 9.16.2.
 
+mod datetime;
 mod evaluate;
+mod item;
+mod methods;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,33 +20,80 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
 
 use super::jsonb::document;
-use super::registry::{Arg, Call, Registry, Ret, elements};
+use super::registry::{Arg, Body, Call, Overload, Registry, Ret, Rows, elements};
 use evaluate::{Evaluator, is_suppressible};
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| exists(&Query::run(call, a, true)?));
-    r.strict("@@", &[Jsonb, JsonPath], Bool, |call, a| matches(&Query::run(call, a, true)?));
-    // The document, the path, the variables, and whether to be silent about errors.
-    for count in 2..=4 {
-        let args = &[Jsonb, JsonPath, Jsonb, Bool][..count];
-        r.strict("jsonb_path_exists", args, Bool, |call, a| exists(&Query::run(call, a, false)?));
-        r.strict("jsonb_path_match", args, Bool, |call, a| matches(&Query::run(call, a, false)?));
-        r.strict("jsonb_path_query_first", args, Jsonb, |call, a| {
-            Ok(Query::run(call, a, false)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
-        });
-        r.strict("jsonb_path_query_array", args, Jsonb, |call, a| {
+    r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| exists(&Query::run(call, a, Caller::Operator)?));
+    r.strict("@@", &[Jsonb, JsonPath], Bool, |call, a| matches(&Query::run(call, a, Caller::Operator)?));
+    functions::<false>(
+        r,
+        [
+            "jsonb_path_exists",
+            "jsonb_path_match",
+            "jsonb_path_query_first",
+            "jsonb_path_query_array",
+            "jsonb_path_query",
+        ],
+    );
+    functions::<true>(
+        r,
+        [
+            "jsonb_path_exists_tz",
+            "jsonb_path_match_tz",
+            "jsonb_path_query_first_tz",
+            "jsonb_path_query_array_tz",
+            "jsonb_path_query_tz",
+        ],
+    );
+}
+
+fn functions<const USES_ZONE: bool>(r: &mut Registry, names: [&'static str; 5]) {
+    fn run<const USES_ZONE: bool>(call: &Call<'_>, a: &[Datum]) -> Result<Query, SqlError> {
+        Query::run(call, a, if USES_ZONE { Caller::FunctionWithZone } else { Caller::Function })
+    }
+
+    let [exists_name, match_name, first_name, array_name, set_name] = names;
+    let values: [(&str, PgType, Body); 4] = [
+        (exists_name, Bool, |call, a| exists(&run::<USES_ZONE>(call, a)?)),
+        (match_name, Bool, |call, a| matches(&run::<USES_ZONE>(call, a)?)),
+        (first_name, Jsonb, |call, a| {
+            Ok(run::<USES_ZONE>(call, a)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
+        }),
+        (array_name, Jsonb, |call, a| {
             let mut out = JsonbBuilder::default();
             out.begin_array();
-            Query::run(call, a, false)?.items()?.iter().for_each(|item| out.value(item.root()));
+            run::<USES_ZONE>(call, a)?.items()?.iter().for_each(|item| out.value(item.root()));
             out.finish().map(Datum::Jsonb)
-        });
-        r.set("jsonb_path_query", &args.iter().copied().map(Arg::Is).collect::<Vec<_>>(), Ret::Is(Jsonb), |call, a| {
-            Ok(elements(Datum::array(
-                Jsonb,
-                Query::run(call, a, false)?.items()?.iter().cloned().map(Datum::Jsonb).collect(),
-            )))
-        });
+        }),
+    ];
+    let rows: Body<Rows> = |call, a| {
+        let items = run::<USES_ZONE>(call, a)?.items()?.iter().cloned().map(Datum::Jsonb).collect();
+        Ok(elements(Datum::array(Jsonb, items)))
+    };
+    let set_volatility = |overload: &mut Overload| {
+        if USES_ZONE {
+            overload.stable();
+        }
+    };
+
+    // The document, the path, the variables, and whether to be silent about errors.
+    for count in 2..=4 {
+        let args = &[Jsonb, JsonPath, Jsonb, Bool].map(Arg::Is)[..count];
+        for (name, result, body) in values {
+            set_volatility(r.polymorphic(name, args, Ret::Is(result), body));
+        }
+        set_volatility(r.set(set_name, args, Ret::Is(Jsonb), rows));
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Caller {
+    /// It has no variables, and is silent.
+    Operator,
+    Function,
+    /// It may use the session's time zone.
+    FunctionWithZone,
 }
 
 /// What a path found, as jsonb, up to the error that ended it if one did.
@@ -57,7 +105,8 @@ struct Query {
 }
 
 impl Query {
-    fn run(call: &Call<'_>, a: &[Datum], is_operator: bool) -> Result<Query, SqlError> {
+    fn run(call: &Call<'_>, a: &[Datum], caller: Caller) -> Result<Query, SqlError> {
+        let is_operator = caller == Caller::Operator;
         let Some(Special::JsonPath(path)) = a[1].as_special() else {
             return Err(SqlError::internal("a path is expected"));
         };
@@ -71,6 +120,8 @@ impl Query {
             variables,
             is_lax: path.is_lax,
             letters: call.context.database_letters(),
+            zone: (caller == Caller::FunctionWithZone).then(|| call.settings()),
+            objects: Default::default(),
         };
         let (items, error) = evaluator.run(&path.expression);
         let found = items.iter().map(|item| item.value().into()).collect();

@@ -17,6 +17,16 @@ use super::registry::{Arg, Call, Registry, Ret, elements};
 type Result<T> = std::result::Result<T, SqlError>;
 
 pub(super) fn register(r: &mut Registry) {
+    r.polymorphic("jsonb_populate_record_valid", &[Arg::Any, Arg::Is(Jsonb)], Ret::Is(PgType::Bool), |call, a| {
+        let fields = result_fields(&Call { result: call.types[0], ..*call }, &a[0], false)?;
+        match json_text(&a[1]).map(|object| record(&object, &fields, &a[0], call.settings())) {
+            Some(Err(error)) if error.code.starts_with("22") => Ok(Datum::Bool(false)),
+            outcome => outcome.transpose().map(|_| Datum::Bool(true)),
+        }
+    })
+    .called_on_null()
+    .stable();
+
     for (ty, one, many) in [
         (Json, "json_populate_record", "json_populate_recordset"),
         (Jsonb, "jsonb_populate_record", "jsonb_populate_recordset"),

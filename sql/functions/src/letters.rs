@@ -58,6 +58,11 @@ impl Letters {
         }
     }
 
+    /// `casefold`. As in PostgreSQL, it is the lower case except under ICU.
+    pub(crate) fn fold(self, text: &str) -> String {
+        if let Letters::Icu(collator) = self { collator.fold(text) } else { self.lowercase(text) }
+    }
+
     /// `initcap`.
     pub(crate) fn capitalize(self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());

@@ -38,6 +38,7 @@ pub(super) fn register(r: &mut Registry) {
     rounding(r);
     powers(r);
     trigonometry(r);
+    special_functions(r);
     integers(r);
     buckets(r);
     shifts(r);
@@ -168,12 +169,23 @@ fn trigonometry(r: &mut Registry) {
     r.strict("degrees", &[Float8], Float8, |_, a| scaled(&a[0], |angle| angle / (std::f64::consts::PI / 180.0)));
     r.strict("radians", &[Float8], Float8, |_, a| scaled(&a[0], f64::to_radians));
     r.strict("pi", &[], Float8, |_, _| double(std::f64::consts::PI));
-    r.strict("random", &[], Float8, |call, _| {
-        let session = call.context.session;
-        let unseeded = || (session.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64;
-        double(session.activity.seeded_random.draw().unwrap_or_else(unseeded))
-    })
-    .volatile();
+}
+
+fn special_functions(r: &mut Registry) {
+    fn overflow() -> SqlError {
+        SqlError::new("22003", "value out of range: overflow")
+    }
+
+    r.strict("erf", &[Float8], Float8, |_, a| double(libm::erf(float(&a[0]))));
+    r.strict("erfc", &[Float8], Float8, |_, a| double(libm::erfc(float(&a[0]))));
+    r.strict("gamma", &[Float8], Float8, |_, a| match float(&a[0]) {
+        pole if pole <= 0.0 && pole == pole.trunc() => Err(overflow()),
+        _ => scaled(&a[0], libm::tgamma),
+    });
+    r.strict("lgamma", &[Float8], Float8, |_, a| match libm::lgamma(float(&a[0])) {
+        value if value.is_infinite() && float(&a[0]).is_finite() => Err(overflow()),
+        value => double(value),
+    });
 }
 
 /// From here on, a number's square is as good as its square and one, and may overflow.

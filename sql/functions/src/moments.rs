@@ -4,9 +4,9 @@ use PgType::{Bool, Date, Text, Time, Timestamp, TimestampTz};
 use sql_error::SqlError;
 use sql_types::datetime::{civil, days_in_month, is_infinite, local_to_utc, split, utc_to_local};
 use sql_types::interval::DAY;
-use sql_types::{CastContext, Datum, Interval, PgType, TimeZone, cast, datetime};
+use sql_types::{CastContext, Datum, Interval, PgType, TimeZone, add_interval_in_zone, cast};
 
-use super::registry::{Call, Registry, text};
+use super::registry::{Body, Call, Registry, text};
 
 fn micros(datum: &Datum) -> i64 {
     match datum {
@@ -31,6 +31,21 @@ pub(super) fn register(r: &mut Registry) {
     finiteness(r);
     ages(r);
     zones(r);
+    for args in [&[TimestampTz, PgType::Interval][..], &[TimestampTz, PgType::Interval, Text]] {
+        let add: Body = |call, a| shifted(call, a, interval(&a[1]));
+        let subtract: Body = |call, a| shifted(call, a, interval(&a[1]).negate()?);
+        for (name, body) in [("date_add", add), ("date_subtract", subtract)] {
+            let overload = r.strict(name, args, TimestampTz, body);
+            if args.len() == 2 {
+                overload.stable();
+            }
+        }
+    }
+}
+
+/// `date_add` and `date_subtract`, in the given zone or in the session's.
+fn shifted(call: &Call<'_>, a: &[Datum], by: Interval) -> Result<Datum, SqlError> {
+    add_interval_in_zone(micros(&a[0]), by, &call.zone(a.get(2))?).map(Datum::TimestampTz)
 }
 
 fn clocks(r: &mut Registry) {
@@ -71,7 +86,7 @@ fn clocks(r: &mut Registry) {
 fn finiteness(r: &mut Registry) {
     r.strict("isfinite", &[Timestamp], Bool, |_, a| Ok(Datum::Bool(!is_infinite(micros(&a[0])))));
     r.strict("isfinite", &[TimestampTz], Bool, |_, a| Ok(Datum::Bool(!is_infinite(micros(&a[0])))));
-    r.strict("isfinite", &[PgType::Interval], Bool, |_, _| Ok(Datum::Bool(true)));
+    r.strict("isfinite", &[PgType::Interval], Bool, |_, a| Ok(Datum::Bool(interval(&a[0]).is_finite())));
     r.strict("isfinite", &[Date], Bool, |_, a| {
         Ok(Datum::Bool(!matches!(a[0], Datum::Date(i32::MAX) | Datum::Date(i32::MIN))))
     });
@@ -105,7 +120,7 @@ fn midnight(call: &Call<'_>) -> i64 {
 /// Years, months, days and time between two moments, counted from the later month's end.
 fn age(later: i64, earlier: i64) -> Result<Datum, SqlError> {
     if is_infinite(later) || is_infinite(earlier) {
-        return Err(datetime::timestamp_out_of_range());
+        return Interval::between_infinite(later, earlier).map(Datum::Interval);
     }
     if later < earlier {
         let Datum::Interval(turned) = age(earlier, later)? else { return Ok(Datum::Null) };
@@ -128,6 +143,14 @@ fn age(later: i64, earlier: i64) -> Result<Datum, SqlError> {
 }
 
 fn zones(r: &mut Registry) {
+    // `x AT LOCAL` is timezone(x).
+    for (from, to) in [(TimestampTz, Timestamp), (Timestamp, TimestampTz)] {
+        r.strict("timezone", &[from], to, |call, a| {
+            cast(a[0].clone(), call.types[0], call.result, -1, CastContext::Explicit, call.settings())
+        })
+        .stable();
+    }
+
     // `x AT TIME ZONE zone` is timezone(zone, x).
     r.strict("timezone", &[Text, TimestampTz], Timestamp, |_, a| {
         Ok(Datum::Timestamp(utc_to_local(micros(&a[1]), &TimeZone::parse_in_expression(text(&a[0]))?)))
@@ -158,6 +181,7 @@ fn bin(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     match stride.months {
         _ if is_infinite(*at) => Ok(a[1].clone()),
         _ if is_infinite(*origin) => Err(out_of_range("origin out of range")),
+        _ if !stride.is_finite() => Err(out_of_range("timestamps cannot be binned into infinite intervals")),
         0 if length <= 0 => Err(out_of_range("stride must be greater than zero")),
         0 => {
             let back = i64::try_from(length).map(|_| since.rem_euclid(length) as i64);

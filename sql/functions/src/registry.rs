@@ -8,7 +8,7 @@ use sql_catalog::{Catalog, pg_catalog};
 use sql_context::{SessionView, interrupt};
 use sql_error::{SqlError, checkpoint};
 use sql_extensions::{Extension, Function, Volatility};
-use sql_types::{Datum, Field, PgType, Type, TypeSettings};
+use sql_types::{Datum, Field, PgType, TimeZone, Type, TypeSettings};
 
 use super::letters::Letters;
 
@@ -50,6 +50,11 @@ pub(super) struct Call<'a> {
 impl Call<'_> {
     pub fn settings(&self) -> &TypeSettings {
         &self.context.session.types
+    }
+
+    /// The time zone that an optional argument names, or else the session's.
+    pub fn zone(&self, name: Option<&Datum>) -> Result<TimeZone, SqlError> {
+        name.map_or(Ok(self.settings().timezone), |name| TimeZone::parse_in_expression(text(name)))
     }
 
     /// An argument in text.
@@ -184,7 +189,8 @@ impl Registry {
             for count in function.arguments.0..=function.arguments.1 {
                 let body = Implementation::Catalog(function);
                 let args = (0..count).map(|position| Arg::Loose(function.literal_type(position))).collect();
-                let overload = self.add(function.name, args, Ret::Is(function.result), body);
+                let result = function.columns().map_or(Ret::Is(function.result), Ret::Columns);
+                let overload = self.add(function.name, args, result, body);
                 overload.stable().is_strict = !function.takes_null;
             }
         }
@@ -255,7 +261,7 @@ const CHEAP: &str = "|| ~~ ~~* like_escape ^@ starts_with lower upper length cha
 /// Functions that are not cheap, but take microseconds if their arguments are short. None has a count or a regular
 /// expression among its arguments.
 const MODERATE: &str = "ascii chr concat concat_ws decode encode initcap overlay position quote_nullable replace reverse \
-    strpos to_hex translate convert_from convert_to sha224 sha256 sha384 sha512 \
+    strpos to_hex to_bin to_oct casefold crc32 crc32c translate convert_from convert_to sha224 sha256 sha384 sha512 \
     && array_cat array_position array_positions array_prepend array_remove array_replace array_to_string \
     generate_subscripts string_to_array \
     - #- array_to_json row_to_json to_json to_jsonb json_array_elements json_array_elements_text json_array_length \
@@ -315,7 +321,7 @@ impl Resolved {
     pub fn uses_collation(&self) -> bool {
         let is_of_strings = self.types.iter().take(2).all(|ty| ty.is_string());
         is_of_strings
-            && (matches!(self.name, "upper" | "lower" | "initcap" | "~~*" | "~" | "~*" | "substring")
+            && (matches!(self.name, "upper" | "lower" | "initcap" | "casefold" | "~~*" | "~" | "~*" | "substring")
                 || self.name.starts_with("regexp_"))
     }
 

@@ -15,6 +15,8 @@ pub(super) fn register(r: &mut Registry) {
     for ty in [PgType::Timestamp, PgType::TimestampTz] {
         r.set("generate_series", &[ty, ty, PgType::Interval].map(Arg::Is), Ret::Is(ty), series).stable();
     }
+    let ty = PgType::TimestampTz;
+    r.set("generate_series", &[ty, ty, PgType::Interval, PgType::Text].map(Arg::Is), Ret::Is(ty), series);
 }
 
 fn series(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
@@ -26,7 +28,10 @@ fn series(call: &Call<'_>, a: &[Datum]) -> Result<Rows, SqlError> {
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("{name} cannot be {what}")));
         }
     }
-    let (stop, step, zone) = (a[1].clone(), a.get(2).cloned().unwrap_or(Datum::Int4(1)), call.settings().timezone);
+    let (stop, step, zone) = (a[1].clone(), a.get(2).cloned().unwrap_or(Datum::Int4(1)), call.zone(a.get(3))?);
+    if matches!(step, Datum::Interval(step) if !step.is_finite()) {
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "step size cannot be infinite"));
+    }
     let beyond =
         compare(&step, &if call.result.is_number() { Datum::Int4(0) } else { Datum::Interval(Interval::default()) });
     if beyond == Ordering::Equal {

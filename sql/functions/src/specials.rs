@@ -21,6 +21,14 @@ pub(super) fn register(r: &mut Registry) {
     mac_addresses(r);
     log_positions(r);
     crate::xpath::register(r);
+    r.strict("xmltext", &[Text], PgType::Xml, |_, a| {
+        let escapes = [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\r', "&#13;")];
+        let escaped = escapes.into_iter().fold(text(&a[0]).to_owned(), |text, (from, to)| {
+            sql_error::checkpoint::allocate(text.len());
+            text.replace(from, to)
+        });
+        Ok(Special::Xml(escaped).into())
+    });
     r.strict("xml_is_well_formed", &[Text], Bool, |call, a| is_well_formed(a, call.settings().style.xml_is_document))
         .stable();
     r.strict("xml_is_well_formed_document", &[Text], Bool, |_, a| is_well_formed(a, true));
@@ -41,7 +49,7 @@ fn zoned_times(r: &mut Registry) {
     }
     fn moved(from: &Datum, by: &Datum, sign: i64) -> Result {
         let (from, Datum::Interval(by)) = (time(from)?, by) else { return unexpected() };
-        Ok(Special::TimeTz(TimeTz { micros: (from.micros + sign * (by.micros % DAY)).rem_euclid(DAY), ..from }).into())
+        Ok(Special::TimeTz(TimeTz { micros: (from.micros + by.clock_shift(sign < 0)?).rem_euclid(DAY), ..from }).into())
     }
     fn on_day(day: &Datum, at: &Datum) -> Result {
         let Datum::Date(days) = *day else { return unexpected() };
@@ -50,12 +58,13 @@ fn zoned_times(r: &mut Registry) {
             .map(Datum::TimestampTz)
     }
     fn in_zone(call: &Call<'_>, a: &[Datum]) -> Result {
-        let zone = match &a[0] {
-            Datum::Interval(east) => TimeZone::of_interval(*east)?,
-            name => TimeZone::parse_in_expression(text(name))?,
+        let zone = match a {
+            [Datum::Interval(east), _] => TimeZone::of_interval(*east)?,
+            [name, _] => TimeZone::parse_in_expression(text(name))?,
+            _ => call.settings().timezone,
         };
         let east_seconds = zone.offset_at_utc(call.settings().transaction_micros);
-        let micros = (time(&a[1])?.utc_micros() + i64::from(east_seconds) * 1_000_000).rem_euclid(DAY);
+        let micros = (time(&a[a.len() - 1])?.utc_micros() + i64::from(east_seconds) * 1_000_000).rem_euclid(DAY);
         let there = Special::TimeTz(TimeTz { micros, east_seconds });
         // What could not be read again is not made.
         Special::from_bytes(&there.to_bytes(), PgType::TimeTz)
@@ -68,6 +77,7 @@ fn zoned_times(r: &mut Registry) {
     r.strict("-", &[ty, Interval], ty, |_, a| moved(&a[0], &a[1], -1));
     r.strict("+", &[Date, ty], TimestampTz, |_, a| on_day(&a[0], &a[1]));
     r.strict("+", &[ty, Date], TimestampTz, |_, a| on_day(&a[1], &a[0]));
+    r.strict("timezone", &[ty], ty, in_zone).stable();
     r.strict("timezone", &[Text, ty], ty, in_zone).stable();
     r.strict("timezone", &[Interval, ty], ty, in_zone);
 }

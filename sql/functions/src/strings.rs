@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sql_context::interrupt;
 use sql_error::{SqlError, checkpoint};
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, PgType, unicode};
 
 use super::registry::{Arg, Call, Registry, Ret, text};
 
@@ -77,6 +77,14 @@ fn cases(r: &mut Registry) {
     r.strict("upper", &[Text], Text, |call, a| string(call.letters.uppercase(text(&a[0]))));
     r.strict("lower", &[Text], Text, |call, a| string(call.letters.lowercase(text(&a[0]))));
     r.strict("initcap", &[Text], Text, |call, a| string(call.letters.capitalize(text(&a[0]))));
+    r.strict("casefold", &[Text], Text, |call, a| string(call.letters.fold(text(&a[0]))));
+    r.strict("reverse", &[Bytea], Bytea, |_, a| Ok(Datum::Bytea(bytes(&a[0]).iter().rev().copied().collect())));
+    r.strict("unicode_assigned", &[Text], PgType::Bool, |_, a| {
+        Ok(Datum::Bool(checkpoint::each(text(&a[0]).chars()).all(unicode::is_assigned)))
+    });
+    for name in ["unicode_version", "icu_unicode_version"] {
+        r.strict(name, &[], Text, |_, _| string(unicode::version()));
+    }
     r.strict("reverse", &[Text], Text, |_, a| string(text(&a[0]).chars().rev().collect::<String>()));
 }
 
@@ -346,6 +354,10 @@ fn codes(r: &mut Registry) {
         None if int(&a[0]) < 0 => Err(SqlError::new("22023", "character number must be positive")),
         None => Err(SqlError::new("54000", format!("requested character too large for encoding: {}", int(&a[0])))),
     });
+    r.strict("to_bin", &[Int4], Text, |_, a| string(format!("{:b}", int(&a[0]) as i32)));
+    r.strict("to_bin", &[Int8], Text, |_, a| string(format!("{:b}", int(&a[0]))));
+    r.strict("to_oct", &[Int4], Text, |_, a| string(format!("{:o}", int(&a[0]) as i32)));
+    r.strict("to_oct", &[Int8], Text, |_, a| string(format!("{:o}", int(&a[0]))));
     r.strict("to_hex", &[Int4], Text, |_, a| string(format!("{:x}", int(&a[0]) as i32)));
     r.strict("to_hex", &[Int8], Text, |_, a| string(format!("{:x}", int(&a[0]))));
     r.strict("encode", &[Bytea, Text], Text, |_, a| match text(&a[1]).to_ascii_lowercase().as_str() {

@@ -32,6 +32,10 @@ pub(super) fn register(r: &mut Registry) {
         r.strict(function, &[], Name, |call, _| name(&call.context.session.user().name)).stable();
     }
     r.strict("session_user", &[], Name, |call, _| name(&call.context.session.users.session.name)).stable();
+    r.strict("system_user", &[], Text, |call, _| {
+        Ok(call.context.session.activity.state.lock().system_user.clone().map_or(Datum::Null, Datum::Text))
+    })
+    .stable();
     r.strict("pg_trigger_depth", &[], Int4, |call, _| {
         Ok(Datum::Int4(call.context.session.activity.state.lock().trigger_depth.into()))
     })
@@ -152,6 +156,13 @@ fn server(r: &mut Registry) {
 }
 
 fn types(r: &mut Registry) {
+    r.strict("pg_basetype", &[Regtype], Regtype, |call, a| {
+        let catalog = call.context.catalog;
+        let ty = a[0].as_i64().and_then(|oid| catalog.user_types().by_oid(oid as u32));
+        let base = ty.map(|ty| catalog.domains_of(ty).last().map_or(ty, |(_, domain)| domain.over.declared()));
+        Ok(base.map_or(Datum::Null, |base| Datum::Oid(base.oid())))
+    })
+    .stable();
     r.strict("oidvectortypes", &[PgType::OidVector], Text, oid_vector_types).stable();
     r.polymorphic("pg_column_size", &[Arg::Any], Ret::Is(Int4), |call, a| {
         Ok(Datum::Int4(i32::try_from(column_size(&a[0], call.types[0])).unwrap_or(i32::MAX)))

@@ -23,6 +23,15 @@ use sql_types::{Datum, PgType};
 
 use super::registry::{Call, Registry};
 
+/// The memory that a template needs.
+const BYTES_PER_CHARACTER: usize = 64;
+
+/// Reads a date or time for a JSON path. Also gives the offset of its zone, in seconds east of UTC.
+pub(super) fn read_standard(text: &str, template: &str) -> Result<(Datum, i32), SqlError> {
+    interrupt::room_for(template.len() * BYTES_PER_CHARACTER)?;
+    read_moment::standard::read(text, template)
+}
+
 pub(super) fn register(r: &mut Registry) {
     for ty in [Timestamp, TimestampTz, Interval] {
         r.strict("to_char", &[ty, Text], Text, |call, a| {
@@ -48,7 +57,6 @@ fn text(a: &[Datum]) -> &str {
 
 /// The second argument, if there is room for what it is parsed into and for the result.
 fn template(a: &[Datum]) -> Result<&str, SqlError> {
-    const BYTES_PER_CHARACTER: usize = 64;
     let template = a[1].as_str().unwrap_or_default();
     interrupt::room_for(template.len() * BYTES_PER_CHARACTER).map(|()| template)
 }

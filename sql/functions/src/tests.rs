@@ -21,6 +21,7 @@ fn functions_give_what_postgres_gives() {
         settings: Default::default(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(sql_context::RowIds::new(1, 0)),
+        uuid_clock: Arc::new(sql_context::AscendingClock::new(|| Ok(0))),
         follower_read_delay: std::time::Duration::ZERO,
         gateway_region: None,
         asked_settings: sql_context::AskedSettings::default(),

@@ -8,8 +8,9 @@ use sql_types::{BinaryOperator, Datum, Numeric, PgType, arithmetic, compare};
 use super::registry::{Arg, Registry, Ret};
 
 /// The functions behind `min` and `max`.
-const EXTREMES: [(&str, &str, Arg); 19] = [
+const EXTREMES: [(&str, &str, Arg); 20] = [
     ("array_smaller", "array_larger", Arg::AnyArray),
+    ("bytea_smaller", "bytea_larger", Arg::Is(PgType::Bytea)),
     ("cashsmaller", "cashlarger", Arg::Is(PgType::Money)),
     ("date_smaller", "date_larger", Arg::Is(PgType::Date)),
     ("enum_smaller", "enum_larger", Arg::Enum),

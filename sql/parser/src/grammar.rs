@@ -150,6 +150,12 @@ impl<'g> Grammar<'g, '_> {
         if self.peek() == END && self.dialect.lexemes.error.is_none() { Ok(expr) } else { self.unexpected() }
     }
 
+    /// A text that is one type name.
+    pub fn only_type(&mut self) -> Result<sqlparser::ast::DataType> {
+        let ty = self.data_type()?;
+        if self.peek() == END && self.dialect.lexemes.error.is_none() { Ok(ty) } else { self.unexpected() }
+    }
+
     /// The spelling of the next token.
     fn peek(&self) -> &'g str {
         self.peek_nth(0)

@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use sql_context::names::{NAME_BYTES_MAX, truncated};
 use sql_error::SqlError;
-use sql_types::unicode;
+use sql_types::{decimal_notation, unicode};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use crate::secret_urls::quotable;
@@ -271,20 +271,48 @@ impl<'t> Lexer<'t> {
 
     fn number(&mut self) -> Result<(), SqlError> {
         const JUNK: &str = "trailing junk after numeric literal";
-        self.pass(|byte| byte.is_ascii_digit());
+        if let [b'0', prefix @ (b'x' | b'X' | b'o' | b'O' | b'b' | b'B'), ..] = self.rest().as_bytes() {
+            let written = self.pass(is_of_word);
+            let base = match prefix.to_ascii_lowercase() {
+                b'x' => "hexadecimal",
+                b'o' => "octal",
+                _ => "binary",
+            };
+            match decimal_notation(written) {
+                Some(digits) => self.push(Token::Number(digits, false), NUMBER),
+                None if matches!(&written[2..], "" | "_") => return Err(self.wrong(&format!("invalid {base} integer"))),
+                None => return Err(self.wrong(JUNK)),
+            }
+            return Ok(());
+        }
+
+        self.digits();
         if !self.rest().starts_with("..") && self.take(".") {
-            self.pass(|byte| byte.is_ascii_digit());
+            self.digits();
         }
         if let [b'e' | b'E', b'0'..=b'9' | b'+' | b'-', ..] = self.rest().as_bytes() {
             self.at += 1;
             let _ = self.take("+") || self.take("-");
-            if self.pass(|byte| byte.is_ascii_digit()).is_empty() {
+            if !self.digits() {
                 return Err(self.wrong(JUNK));
             }
         }
         self.refuse_junk(JUNK)?;
-        self.push(Token::Number(self.text[self.start..self.at].to_owned(), false), NUMBER);
+
+        let mut digits = self.text[self.start..self.at].to_owned();
+        digits.retain(|c| c != '_');
+        self.push(Token::Number(digits, false), NUMBER);
         Ok(())
+    }
+
+    /// Passes decimal digits and the single underscores between them. Returns whether there were any.
+    fn digits(&mut self) -> bool {
+        let has_any = !self.pass(|byte| byte.is_ascii_digit()).is_empty();
+        while has_any && matches!(self.rest().as_bytes(), [b'_', b'0'..=b'9', ..]) {
+            self.at += 1;
+            self.pass(|byte| byte.is_ascii_digit());
+        }
+        has_any
     }
 
     fn parameter(&mut self) -> Result<(), SqlError> {

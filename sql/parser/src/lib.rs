@@ -84,7 +84,7 @@ pub use object_statement::{
     StatisticsStatement,
 };
 pub use parse::{
-    parse, parse_counted, parse_expression, parse_plpgsql, parse_view, position_of, string_literals,
+    parse, parse_counted, parse_expression, parse_plpgsql, parse_type, parse_view, position_of, string_literals,
     with_standard_strings,
 };
 pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};

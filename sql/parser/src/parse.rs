@@ -96,6 +96,14 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
     }
 }
 
+/// Parses the name of a type, with its modifiers.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_type(text: &str) -> Result<ast::DataType, SqlError> {
+    grammar::read(Arc::from(text), Origin::Client, &mut |_| Ok(()), |grammar| grammar.only_type())
+}
+
 /// Parses a text that is known to be one statement, such as the query of a view.
 ///
 /// # Errors

@@ -1,5 +1,6 @@
 //! The catalog functions that print definitions: `pg_get_expr`, `pg_get_viewdef` and the like.
 
+mod input;
 mod object;
 
 use sql_catalog::TableDescriptor;
@@ -9,7 +10,7 @@ use sql_catalog::pg_catalog::context::{Relation, index_columns};
 use sql_catalog::pg_catalog::row_builder::optional;
 use sql_catalog::pg_catalog::{Context, PrintFunction, existing_relation, oid_argument};
 use sql_error::SqlError;
-use sql_types::Datum;
+use sql_types::{Datum, Field, PgType};
 
 use crate::define::{constraint, index, partition, routine, table_name};
 use crate::deparse::Style;
@@ -33,6 +34,9 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
 
     Ok(optional(match function {
         PrintFunction::Object => return object::describe(context, arguments),
+        PrintFunction::InputIsValid => return Ok(Datum::Bool(input::error(context, arguments)?.is_none())),
+        PrintFunction::InputError => return row(function, input::error_fields(input::error(context, arguments)?)),
+        PrintFunction::TypeModifier => return input::type_modifier(context, &arguments[0]),
         PrintFunction::Expression => arguments[0].as_str().map(|plain| expression(context, plain, second, style)),
         PrintFunction::Index => index(context, id, second, style),
         PrintFunction::Constraint => constraint::definition(context, id, style),
@@ -82,6 +86,12 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }),
     }))
+}
+
+/// The result of a function that returns a row.
+fn row(function: PrintFunction, values: Vec<Datum>) -> Result<Datum, SqlError> {
+    let field = |(name, ty): &(&str, PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
+    Datum::record(function.columns().unwrap_or_default().iter().map(field).collect(), values)
 }
 
 /// The descriptors whose legacy text a call may print.

@@ -43,7 +43,7 @@ use std::borrow::Cow;
 
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};
 use sql_catalog::pg_catalog::{Context, SystemTable, builtin, layout, pg_settings};
-use sql_context::Row;
+use sql_context::{PostgresVersion, Row};
 use sql_stats::{Report, Request};
 use sql_types::{Datum, PgType};
 
@@ -84,8 +84,11 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
     };
     let of_extensions = extension::maker(table).into_iter().flat_map(|make| make(table, context));
     let built_in = objects::built_in_rows(table).unwrap_or_else(|| builtin::rows(table));
+    let newer =
+        builtin::newer_rows(table).filter(|_| context.session.settings.postgres_version() == PostgresVersion::V15);
+    let is_listed = |row: &&Row| newer.zip(row[0].as_i64()).is_none_or(|(newer, oid)| !newer.contains(&oid));
     let mut all: Vec<Cow<'static, [Datum]>> =
-        built_in.iter().map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect();
+        built_in.iter().filter(is_listed).map(Cow::from).chain(of_extensions.chain(own).map(Cow::Owned)).collect();
     built_in_acl::fill(table, context, &mut all);
     all
 }
@@ -94,6 +97,7 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
 pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
     let is_constant = table.kind == 'r'
         && table.name != "pg_language"
+        && builtin::newer_rows(table).is_none()
         && lookup_maker(table).is_none()
         && maker(table).or(extension::maker(table)).is_none();
     is_constant.then(|| builtin::rows(table))

@@ -118,6 +118,7 @@ fn context() -> Context {
         settings: Default::default(),
         random: clock::Random::from_seed(1),
         row_ids: Arc::new(RowIds::new(1, 0)),
+        uuid_clock: Arc::new(sql_context::AscendingClock::new(|| Ok(0))),
         follower_read_delay: std::time::Duration::ZERO,
         gateway_region: None,
         asked_settings: sql_context::AskedSettings::default(),

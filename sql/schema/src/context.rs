@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind};
+use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
@@ -14,7 +14,7 @@ use sql_coordination::NodeSequences;
 use sql_error::SqlError;
 use sql_execute::routines::Routines;
 use sql_execute::{Actor, Resources, Running};
-use sql_types::Datum;
+use sql_types::{Datum, PgType};
 
 use crate::cluster::ClusterView;
 use crate::host::Host;
@@ -92,13 +92,6 @@ impl<'a> Ddl<'a> {
     /// Refuses to store a call that nodes of version 5 cannot bind, while there may be any.
     pub(crate) fn check_built_ins(&self, descriptor: &sql_catalog::Descriptor) -> Result<(), SqlError> {
         let Err(gated) = self.node.cluster.require(NEW_BUILT_INS) else { return Ok(()) };
-        let is_new = |node: &sql_catalog::definition::Node| match &node.kind {
-            NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
-                sql_bind::is_built_in(name) && !VERSION_5.has_function(name, node.args.len())
-            }
-            NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
-            _ => false,
-        };
         let is_new_view = |range: &Range| {
             let RangeKind::System { schema, name } = &range.kind else { return false };
             let layout = sql_catalog::pg_catalog::stored_table(schema, name, &range.columns);
@@ -107,7 +100,9 @@ impl<'a> Ddl<'a> {
         };
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        if trees.any(|tree| tree.nodes.iter().any(is_new) || tree.ranges.iter().any(is_new_view)) {
+        if trees
+            .any(|tree| tree.nodes.iter().any(|node| is_new_call(tree, node)) || tree.ranges.iter().any(is_new_view))
+        {
             Err(gated)
         } else {
             Ok(())
@@ -178,4 +173,22 @@ impl<'a> Ddl<'a> {
 /// The result of a statement that succeeded.
 pub(crate) fn done(tag: impl Into<String>) -> Result<CommandTag, SqlError> {
     Ok(tag.into())
+}
+
+/// Whether a node is a call or a cast that version 5 lacks.
+fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
+    let given = Vec::from_iter(node.args.iter().map(|arg| tree[*arg].ty.base));
+    match &node.kind {
+        NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
+            let has_new_names = !call.argument_names.is_empty()
+                && (name.starts_with("regexp_") || name.starts_with("make_time") || name.ends_with("_strip_nulls"));
+            let is_built_in = sql_bind::is_built_in(name) || sql_functions::is_aggregate(name);
+            has_new_names || (is_built_in && !VERSION_5.has_call(name, &given))
+        }
+        NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
+        NodeKind::Cast => given.iter().any(|from| {
+            [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)
+        }),
+        _ => false,
+    }
 }

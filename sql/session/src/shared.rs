@@ -127,6 +127,7 @@ pub struct Shared {
     pub(crate) random: clock::Random,
     pub(crate) plans: PlanCache,
     pub(crate) row_ids: Arc<RowIds>,
+    pub(crate) uuid_clock: Arc<sql_context::AscendingClock>,
     pub(crate) sequences: Arc<NodeSequences>,
     pub(crate) notifications: Arc<Notifications>,
     pub(crate) contention_queues: Arc<ContentionQueues>,
@@ -147,6 +148,8 @@ impl Shared {
         let timing = CatalogSettings { catalog_lease_ms, catalog_poll_ms, ddl_wait_ms };
         let manager = CatalogManager::start(database.clone(), node_id, &tasks, timing).await?;
         let row_ids = Arc::new(RowIds::new(node_id, database.now()?.wall_ns));
+        let clock = database.clone();
+        let uuid_clock = Arc::new(sql_context::AscendingClock::new(move || Ok(clock.now()?.wall_ns)));
         let sessions = Arc::new(Sessions::new((database.now()?.wall_ns / 1_000) as i64));
         let peers = Peers::start(node_id, cluster.clone(), sessions.clone(), manager.clone(), tasks.clone());
         let destinations = destinations::start(node_id, &settings, &peers, cluster.clone(), tasks.clone());
@@ -187,6 +190,7 @@ impl Shared {
             jobs: backups.jobs.clone(),
             contention_queues: Arc::default(),
             row_ids,
+            uuid_clock,
             scheduler: sql_schedule::Scheduler::start(&backups),
             backups,
             region: region_of(&*cluster, node_id),

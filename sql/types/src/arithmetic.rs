@@ -287,6 +287,10 @@ fn as_f64(datum: &Datum) -> f64 {
 
 /// A timestamp plus an interval: months first (the day held to the month's last), then days, then microseconds.
 pub fn add_interval(micros: i64, interval: Interval) -> Result<i64, SqlError> {
+    if !interval.is_finite() {
+        let sum = if interval.months > 0 { i64::MAX } else { i64::MIN };
+        return if is_infinite(micros) && micros != sum { Err(datetime::timestamp_out_of_range()) } else { Ok(sum) };
+    }
     if is_infinite(micros) {
         return Ok(micros);
     }
@@ -297,8 +301,8 @@ pub fn add_interval(micros: i64, interval: Interval) -> Result<i64, SqlError> {
 
 /// The same for an instant in a zone: months and days keep the local time of day.
 pub fn add_interval_in_zone(micros: i64, interval: Interval, zone: &super::TimeZone) -> Result<i64, SqlError> {
-    if is_infinite(micros) {
-        return Ok(micros);
+    if is_infinite(micros) || !interval.is_finite() {
+        return add_interval(micros, interval);
     }
     let mut at = micros;
     // Each step ends at a time that the zone's clocks show.
@@ -313,7 +317,7 @@ pub fn add_interval_in_zone(micros: i64, interval: Interval, zone: &super::TimeZ
 /// The difference of two timestamps in days and microseconds, as `timestamp - timestamp` gives it.
 fn difference(left: i64, right: i64) -> Result<Datum, SqlError> {
     if is_infinite(left) || is_infinite(right) {
-        return Err(SqlError::new("22008", "cannot subtract infinite timestamps"));
+        return Interval::between_infinite(left, right).map(Datum::Interval);
     }
     let micros = left.checked_sub(right).ok_or_else(super::interval::out_of_range)?;
     Interval::new(0, 0, micros).justify_hours().map(Datum::Interval)
@@ -331,7 +335,7 @@ fn temporal(operator: BinaryOperator, left: &Datum, right: &Datum) -> Option<Res
     };
     let signed = |interval: &Interval| if operator == Subtract { interval.negate() } else { Ok(*interval) };
     let clock = |micros: i64, interval: &Interval| {
-        signed(interval).map(|by| Datum::Time(micros.wrapping_add(by.micros % DAY).rem_euclid(DAY)))
+        interval.clock_shift(operator == Subtract).map(|by| Datum::Time((micros + by).rem_euclid(DAY)))
     };
     Some(match (operator, left, right) {
         (Subtract, Datum::Date(a), Datum::Date(b)) => {

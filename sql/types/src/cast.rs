@@ -11,7 +11,7 @@
 //! | range → multirange | explicit |
 //! | cidr → inet | implicit; back by assignment |
 //! | bit ↔ bit varying | implicit |
-//! | bit ↔ int4, int8 | explicit |
+//! | bit ↔ int4, int8; bytea ↔ integers | explicit |
 //! | to and from the types of [`crate::special`] | as their methods say |
 //!
 //! A literal of no type yet (`unknown`) becomes anything implicitly.
@@ -70,6 +70,7 @@ pub fn cast_context(from: PgType, to: PgType) -> Option<CastContext> {
         }
         (a, PgType::QChar) if a.is_string() => Some(Assignment),
         (PgType::Int4, PgType::Bool) | (PgType::Bool, PgType::Int4) => Some(Explicit),
+        (a, PgType::Bytea) | (PgType::Bytea, a) if a.is_integer() => Some(Explicit),
         (PgType::Int4, PgType::QChar) | (PgType::QChar, PgType::Int4) => Some(Explicit),
         (a, b) if a.is_oid() && b.is_oid() => Some(Implicit),
         (a, b) if a.is_integer() && b.is_oid() => Some(Implicit),
@@ -147,6 +148,11 @@ fn convert(
     if (from.is_special() || to.is_special()) && !from.is_string() {
         return special::convert(datum, from, to, typmod, cut, settings);
     }
+    if matches!(&datum, Datum::Jsonb(value) if value.root().kind() == JsonKind::Null)
+        && (to == PgType::Bool || number_rank(to).is_some())
+    {
+        return Ok(Datum::Null);
+    }
     if number_rank(to).is_some() && !from.is_string() {
         return to_number(&datum, from, to, typmod);
     }
@@ -168,6 +174,9 @@ fn convert(
             checkpoint::allocate(typmod.max(1) as usize);
             Ok(Datum::Bits(bits::of_integer(number.as_i64().unwrap_or(0), typmod.max(1) as usize).collect()))
         }
+        (Datum::Int2(value), PgType::Bytea) => Ok(Datum::Bytea(value.to_be_bytes().into())),
+        (Datum::Int4(value), PgType::Bytea) => Ok(Datum::Bytea(value.to_be_bytes().into())),
+        (Datum::Int8(value), PgType::Bytea) => Ok(Datum::Bytea(value.to_be_bytes().into())),
         (Datum::Int4(value), PgType::Bool) => Ok(Datum::Bool(*value != 0)),
         (Datum::Jsonb(value), PgType::Bool) => {
             value.root().as_bool().map(Datum::Bool).ok_or_else(|| cannot_cast_jsonb(value, "boolean"))
@@ -241,6 +250,7 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
                 _ => Err(out_of_range()),
             };
         }
+        Datum::Bytea(bytes) => return integer_of_bytes(bytes, to).ok_or_else(out_of_range),
         Datum::Oid(oid) if to == PgType::Int4 => return Ok(Datum::Int4(*oid as i32)),
         other => other,
     };
@@ -298,6 +308,17 @@ fn to_number(datum: &Datum, from: PgType, to: PgType, typmod: i32) -> Result<Dat
     }
 }
 
+/// Reads big-endian bytes, padded with zeros on the left; none if there are too many.
+fn integer_of_bytes(bytes: &[u8], to: PgType) -> Option<Datum> {
+    let bits = || bytes.iter().fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte));
+    match (to, bytes.len()) {
+        (PgType::Int2, ..=2) => Some(Datum::Int2(bits() as i16)),
+        (PgType::Int4, ..=4) => Some(Datum::Int4(bits() as i32)),
+        (PgType::Int8, ..=8) => Some(Datum::Int8(bits() as i64)),
+        _ => None,
+    }
+}
+
 /// Rounded half to even, as C's `rint`; none when it does not fit.
 fn float_to_integer(value: f64) -> Option<i64> {
     let rounded = value.round_ties_even();
@@ -333,6 +354,9 @@ fn to_moment(datum: &Datum, to: PgType, typmod: i32, settings: &TypeSettings) ->
         (Datum::Time(micros), PgType::Interval) => fit(Interval::new(0, 0, *micros)),
         (Datum::Interval(interval), PgType::Interval) => fit(*interval),
         (Datum::Time(micros), PgType::Time) => Ok(Datum::Time(round_micros(*micros, typmod))),
+        (Datum::Interval(interval), PgType::Time) if !interval.is_finite() => {
+            Err(SqlError::new("22008", "cannot convert infinite interval to time"))
+        }
         (Datum::Interval(interval), PgType::Time) => {
             Ok(Datum::Time(round_micros(interval.micros.rem_euclid(super::interval::DAY), typmod)))
         }

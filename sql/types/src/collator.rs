@@ -106,6 +106,14 @@ impl Collator {
         CaseMapper::new().lowercase_to_string(text, &self.0.language).into_owned()
     }
 
+    /// Unicode's full case folding, with the Turkic rules for `I` where the language has them.
+    pub fn fold(self, text: &str) -> String {
+        match self.lowercase("I").as_str() {
+            "i" => CaseMapper::new().fold_string(text).into_owned(),
+            _ => CaseMapper::new().fold_turkic_string(text).into_owned(),
+        }
+    }
+
     /// See [`Collator::lowercase`].
     pub fn uppercase(self, text: &str) -> String {
         CaseMapper::new().uppercase_to_string(text, &self.0.language).into_owned()

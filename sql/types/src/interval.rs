@@ -53,6 +53,36 @@ impl fmt::Display for Fraction {
 }
 
 impl Interval {
+    /// `infinity`. As in PostgreSQL, it is the largest value of every field, so it needs no encoding or order of its own.
+    pub const INFINITY: Interval = Interval::new(i32::MAX, i32::MAX, i64::MAX);
+    /// `-infinity`.
+    pub const NEGATIVE_INFINITY: Interval = Interval::new(i32::MIN, i32::MIN, i64::MIN);
+
+    /// Whether it is neither of those.
+    pub fn is_finite(self) -> bool {
+        self != Interval::INFINITY && self != Interval::NEGATIVE_INFINITY
+    }
+
+    /// One of those.
+    pub fn infinite(is_positive: bool) -> Interval {
+        if is_positive { Interval::INFINITY } else { Interval::NEGATIVE_INFINITY }
+    }
+
+    /// The difference of two timestamps, of which at least one is infinite; 22008 if both are the same.
+    pub fn between_infinite(later: i64, earlier: i64) -> Result<Interval, SqlError> {
+        if later == earlier { Err(out_of_range()) } else { Ok(Interval::infinite(later > earlier)) }
+    }
+
+    /// The microseconds within a day by which adding or subtracting it moves a time; 22008 if it is infinite.
+    pub fn clock_shift(self, is_subtracted: bool) -> Result<i64, SqlError> {
+        match (self.is_finite(), is_subtracted) {
+            (true, false) => Ok(self.micros % DAY),
+            (true, true) => Ok(-(self.micros % DAY)),
+            (false, false) => Err(SqlError::new("22008", "cannot add infinite interval to time")),
+            (false, true) => Err(SqlError::new("22008", "cannot subtract infinite interval from time")),
+        }
+    }
+
     /// Of months, days and microseconds.
     pub const fn new(months: i32, days: i32, micros: i64) -> Interval {
         Interval { months, days, micros }
@@ -60,6 +90,12 @@ impl Interval {
 
     /// Field by field; 22008 on overflow.
     pub fn checked_add(self, other: Interval) -> Result<Interval, SqlError> {
+        match (self.is_finite(), other.is_finite()) {
+            (true, true) => {}
+            (false, false) if self != other => return Err(out_of_range()),
+            (is_finite, _) => return Ok(if is_finite { other } else { self }),
+        }
+
         let sum = || {
             Some(Interval {
                 months: self.months.checked_add(other.months)?,
@@ -67,11 +103,15 @@ impl Interval {
                 micros: self.micros.checked_add(other.micros)?,
             })
         };
-        sum().ok_or_else(out_of_range)
+        sum().filter(|sum| sum.is_finite()).ok_or_else(out_of_range)
     }
 
     /// Each field's sign turned.
     pub fn negate(self) -> Result<Interval, SqlError> {
+        if !self.is_finite() {
+            return Ok(Interval::infinite(self.months < 0));
+        }
+
         let turned = || {
             Some(Interval {
                 months: self.months.checked_neg()?,
@@ -79,7 +119,7 @@ impl Interval {
                 micros: self.micros.checked_neg()?,
             })
         };
-        turned().ok_or_else(out_of_range)
+        turned().filter(|turned| turned.is_finite()).ok_or_else(out_of_range)
     }
 
     /// Divided; fractions spill as [`Interval::scale`] has them.
@@ -89,10 +129,18 @@ impl Interval {
 
     /// Times a factor; fractions of months spill into days, of days into microseconds.
     pub fn scale(self, factor: f64) -> Result<Interval, SqlError> {
+        if factor.is_infinite() && self.comparable_micros() != 0 {
+            return Ok(Interval::infinite((self.comparable_micros() > 0) == (factor > 0.0)));
+        }
         self.map_fields(|field| field * factor)
     }
 
     fn map_fields(self, change: impl Fn(f64) -> f64) -> Result<Interval, SqlError> {
+        if !self.is_finite() {
+            let changed = change(f64::INFINITY.copysign(self.months.into()));
+            return if changed.is_nan() { Err(out_of_range()) } else { Ok(Interval::infinite(changed > 0.0)) };
+        }
+
         let (months, days) = (change(f64::from(self.months)), change(f64::from(self.days)));
         let fits = |value: f64| (f64::from(i32::MIN)..=f64::from(i32::MAX)).contains(&value);
         if !fits(months) || !fits(days) {
@@ -114,6 +162,9 @@ impl Interval {
 
     /// Whole 24-hour stretches become days (`justify_hours`); 22008 on overflow.
     pub fn justify_hours(self) -> Result<Interval, SqlError> {
+        if !self.is_finite() {
+            return Ok(self);
+        }
         let all = i128::from(self.days) * i128::from(DAY) + i128::from(self.micros);
         let days = i32::try_from(all / i128::from(DAY)).map_err(|_| out_of_range())?;
         Ok(Interval { months: self.months, days, micros: (all % i128::from(DAY)) as i64 })
@@ -121,6 +172,9 @@ impl Interval {
 
     /// Whole 30-day stretches become months (`justify_days`); 22008 on overflow.
     pub fn justify_days(self) -> Result<Interval, SqlError> {
+        if !self.is_finite() {
+            return Ok(self);
+        }
         let all = i64::from(self.months) * 30 + i64::from(self.days);
         let months = i32::try_from(all / 30).map_err(|_| out_of_range())?;
         Ok(Interval { months, days: (all % 30) as i32, micros: self.micros })
@@ -128,6 +182,9 @@ impl Interval {
 
     /// Both, with all fields of one sign (`justify_interval`); 22008 on overflow.
     pub fn justify(self) -> Result<Interval, SqlError> {
+        if !self.is_finite() {
+            return Ok(self);
+        }
         let all = self.comparable_micros();
         let days = all / i128::from(DAY);
         let months = i32::try_from(days / 30).map_err(|_| out_of_range())?;

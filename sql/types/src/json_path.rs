@@ -9,10 +9,14 @@ use std::cmp::Ordering;
 
 use sql_error::{SqlError, checkpoint, code};
 
-use crate::{BinaryOperator, Jsonb, JsonbRef, Numeric, json};
+use crate::{BinaryOperator, Jsonb, JsonbRef, Numeric, decimal_notation, json};
 
 /// How deep the tree may be, since it is walked on the stack.
 const DEPTH_MAX: usize = 64;
+
+/// The item methods, except `datetime`.
+const METHODS: &str = "type size double abs floor ceiling keyvalue bigint boolean decimal integer number string date \
+    time time_tz timestamp timestamp_tz";
 
 pub struct Path {
     pub is_lax: bool,
@@ -52,7 +56,8 @@ pub enum Step {
     /// `.**`, between two levels; `last` is the greatest number.
     Descendants(u32, u32),
     Filter(Predicate),
-    Method(&'static str),
+    /// With its arguments, which are precisions and scales.
+    Method(&'static str, Vec<i64>),
     /// With its template.
     DateTime(Option<String>),
 }
@@ -288,14 +293,23 @@ impl<'a> Parser<'a> {
 
     fn number(&mut self) -> Result<Jsonb, SqlError> {
         let before = self.rest;
-        let has_leading_zero = self.take_while(|c| c.is_ascii_digit()).len() > 1 && before.starts_with('0');
+        if let [b'0', b'x' | b'X' | b'o' | b'O' | b'b' | b'B', b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F', ..] =
+            before.as_bytes()
+        {
+            let digits = decimal_notation(self.take_while(is_of_name)).ok_or_else(|| self.unexpected())?;
+            return Ok(Jsonb::number(&digits.parse()?));
+        }
+
+        let is_digit = |c: char| c.is_ascii_digit() || c == '_';
+        let has_leading_zero = self.take_while(is_digit).len() > 1 && before.starts_with('0');
         for marks in [&['.'][..], &['e', 'E']] {
             if let Some(rest) = self.rest.strip_prefix(marks) {
                 self.rest = rest.strip_prefix(['+', '-']).filter(|_| marks.len() > 1).unwrap_or(rest);
-                self.take_while(|c| c.is_ascii_digit());
+                self.take_while(is_digit);
             }
         }
-        match before[..before.len() - self.rest.len()].parse::<Numeric>() {
+        let written = &before[..before.len() - self.rest.len()];
+        match decimal_notation(written).as_deref().unwrap_or(written).parse::<Numeric>() {
             Ok(number) if !has_leading_zero && !self.rest.starts_with(is_of_name) => Ok(Jsonb::number(&number)),
             _ => Err(self.unexpected()),
         }
@@ -375,14 +389,25 @@ impl<'a> Parser<'a> {
         if !self.eat("(") {
             return Ok(Step::Member(name.to_owned()));
         }
-        let methods = ["type", "size", "double", "abs", "floor", "ceiling", "datetime", "keyvalue"];
-        match methods.into_iter().find(|method| name.eq_ignore_ascii_case(method)).ok_or_else(|| self.unexpected())? {
-            "datetime" => {
-                let template = self.rest.trim_ascii_start().starts_with('"').then(|| self.string()).transpose()?;
-                self.expect(")").map(|()| Step::DateTime(template))
-            }
-            method => self.expect(")").map(|()| Step::Method(method)),
+        if name.eq_ignore_ascii_case("datetime") {
+            let template = self.rest.trim_ascii_start().starts_with('"').then(|| self.string()).transpose()?;
+            return self.expect(")").map(|()| Step::DateTime(template));
         }
+
+        let method = METHODS.split(' ').find(|method| name.eq_ignore_ascii_case(method));
+        let method = method.ok_or_else(|| self.unexpected())?;
+        let arguments_max = if method == "decimal" { 2 } else { usize::from(method.starts_with("time")) };
+        let mut arguments = Vec::new();
+        while !self.eat(")") {
+            if arguments.len() == arguments_max || !(arguments.is_empty() || self.eat(",")) {
+                return Err(self.unexpected());
+            }
+            let is_negative = method == "decimal" && !self.eat("+") && self.eat("-");
+            self.rest = self.rest.trim_ascii_start();
+            let number: i64 = self.take_while(|c| c.is_ascii_digit()).parse().map_err(|_| self.unexpected())?;
+            arguments.push(if is_negative { -number } else { number });
+        }
+        Ok(Step::Method(method, arguments))
     }
 
     fn level(&mut self) -> Result<u32, SqlError> {

@@ -244,3 +244,12 @@ fn read_offset(bytes: &[u8]) -> usize {
 fn key_order(left: &[u8], right: &[u8]) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
 }
+
+impl JsonbRef<'_> {
+    /// The position of its bytes within a document, if it is a part of that one.
+    pub fn offset_in(self, document: JsonbRef<'_>) -> Option<usize> {
+        let offset = self.0.as_ptr().addr().checked_sub(document.0.as_ptr().addr())?;
+        // A container's first part follows its header, so no two objects have the same offset.
+        (offset < document.0.len()).then_some(offset)
+    }
+}

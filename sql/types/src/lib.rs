@@ -28,6 +28,7 @@ mod collator;
 mod compare;
 pub mod datetime;
 mod datum;
+mod digits;
 mod encoding;
 mod float;
 mod folding;
@@ -72,6 +73,7 @@ pub use datum::{
     ArrayValue, Cut, Datum, Dimension, EnumValue, Interval, RangeValue, RecordValue, Span, Special, TimeTz,
 };
 pub use datum::{padding, row_bytes};
+pub use digits::decimal_notation;
 pub use encoding::Encoding;
 pub use float::format_general;
 pub use folding::{CaseRules, Folding};

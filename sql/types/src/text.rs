@@ -11,8 +11,8 @@ use sql_error::{SqlError, checkpoint};
 use super::input::invalid_syntax;
 use super::text_search::{configuration_name, configuration_oid};
 use super::{
-    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, float, format_type,
-    interval, json, padding,
+    Datum, Network, Numeric, PgType, Special, TypeSettings, UserKind, bits, bytea, datetime, decimal_notation, float,
+    format_type, interval, json, padding,
 };
 
 /// Reads a value in text format, applying the modifier (-1 for none).
@@ -28,7 +28,7 @@ pub fn parse_text(text: &str, ty: PgType, typmod: i32, settings: &TypeSettings) 
         PgType::Int8 => parse_integer(text, ty).map(|value: i64| Datum::Int8(value)),
         PgType::Float4 => float::parse_f32(text).map(Datum::Float4),
         PgType::Float8 => float::parse_f64(text).map(Datum::Float8),
-        PgType::Numeric => text.parse::<Numeric>()?.with_typmod(typmod).map(Datum::Numeric),
+        PgType::Numeric => parse_numeric(text)?.with_typmod(typmod).map(Datum::Numeric),
         PgType::Text | PgType::Unknown => Ok(Datum::Text(text.to_owned())),
         PgType::Varchar | PgType::Bpchar => fit_string(text, ty, typmod, false),
         PgType::Name => Ok(Datum::Text(truncate_name(text).to_owned())),
@@ -191,13 +191,26 @@ fn parse_bool(text: &str) -> Result<bool, SqlError> {
 
 fn parse_integer<T: TryFrom<i64>>(text: &str, ty: PgType) -> Result<T, SqlError> {
     let name = || format_type(ty, -1);
-    let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace());
-    let digits = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
-    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(invalid_syntax(&name(), text));
+    let is_decimal = |number: &str| {
+        let digits = number.strip_prefix(['-', '+']).unwrap_or(number);
+        !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+    };
+
+    let rewritten;
+    let mut trimmed = text.trim_ascii();
+    if !is_decimal(trimmed) {
+        rewritten = decimal_notation(text).filter(|number| is_decimal(number));
+        trimmed = rewritten.as_deref().ok_or_else(|| invalid_syntax(&name(), text))?;
     }
     let value = trimmed.parse::<i64>().ok().and_then(|value| T::try_from(value).ok());
     value.ok_or_else(|| SqlError::new("22003", format!("value \"{text}\" is out of range for type {}", name())))
+}
+
+fn parse_numeric(text: &str) -> Result<Numeric, SqlError> {
+    text.parse().or_else(|error: SqlError| match decimal_notation(text).map(|number| number.parse::<Numeric>()) {
+        Some(Err(other)) if other.code == error.code => Err(error),
+        rewritten => rewritten.unwrap_or(Err(error)),
+    })
 }
 
 fn parse_uuid(text: &str) -> Result<[u8; 16], SqlError> {

@@ -71,6 +71,9 @@ impl TimeZone {
     pub fn of_interval(east: Interval) -> Result<TimeZone, SqlError> {
         let invalid =
             |why| SqlError::new(code::INVALID_PARAMETER_VALUE, format!("interval time zone \"{east}\" {why}"));
+        if !east.is_finite() {
+            return Err(invalid("must be finite"));
+        }
         if east.months != 0 || east.days != 0 {
             return Err(invalid("must not include months or days"));
         }

@@ -18,6 +18,16 @@ use icu_properties_data as _;
 /// The Unicode version that index keys record: 1700 for 17.0.
 pub(crate) const VERSION: u16 = 1700;
 
+/// That version as text.
+pub fn version() -> String {
+    format!("{}.{}", VERSION / 100, VERSION % 100)
+}
+
+/// Whether a code point has a character.
+pub fn is_assigned(c: char) -> bool {
+    CodePointMapData::<GeneralCategory>::new().get(c) != GeneralCategory::Unassigned && !is_newer(c)
+}
+
 /// Whether a character has the property `Alphabetic`.
 pub fn is_letter(c: char) -> bool {
     c.is_ascii_alphabetic() || (!c.is_ascii() && CodePointSetData::new::<Alphabetic>().contains(c) && !is_newer(c))

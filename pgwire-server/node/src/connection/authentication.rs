@@ -36,8 +36,10 @@ pub(super) struct Channel {
 
 /// What a client that the rules do not reject must still prove.
 pub(crate) enum Proof {
-    /// It is trusted, or its certificate suffices.
+    /// It is trusted.
     Nothing,
+    /// Its certificate suffices.
+    Certificate,
     Password,
     Scram,
     /// A token in place of a password.
@@ -46,6 +48,19 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
+    /// The value of `system_user` after this proof.
+    pub(crate) fn identity(&self, user: &str) -> Option<String> {
+        let method = match self {
+            Proof::Nothing => return None,
+            Proof::Certificate => "cert",
+            Proof::Password => "password",
+            Proof::Scram => "scram-sha-256",
+            Proof::Jwt(_) => "jwt",
+            Proof::OAuth(_) => "oauth",
+        };
+        Some(format!("{method}:{user}"))
+    }
+
     /// Records the outcome of an attempt, and returns how long the client must not learn it.
     pub(crate) fn delay(&self, shared: &Shared, address: IpAddr, user: &str, has_failed: bool) -> Duration {
         let can_be_guessed = matches!(self, Proof::Password | Proof::Scram);
@@ -95,7 +110,7 @@ pub(crate) fn required_proof(
     match requirement.method {
         Method::Reject => refused(format!("an authentication rule rejects the connection for {}", whom())),
         Method::Trust => Ok(Proof::Nothing),
-        Method::Certificate | Method::CertificateOrScram if is_certified => Ok(Proof::Nothing),
+        Method::Certificate | Method::CertificateOrScram if is_certified => Ok(Proof::Certificate),
         Method::Certificate => refused(format!("certificate authentication failed for user \"{user}\"")),
         Method::Password => Ok(Proof::Password),
         Method::Scram | Method::CertificateOrScram => Ok(Proof::Scram),
@@ -123,13 +138,13 @@ fn wrong_token(user: &str, reason: &str) -> SqlError {
     SqlError::new(code::INVALID_PASSWORD, format!("token authentication failed for user \"{user}\": {reason}"))
 }
 
-/// Returns once the client has shown that it is the user it says. `false`: it has left, as psql does to ask for a password.
+/// Returns once the client has shown that it is the user it says. `None`: it has left, as psql does to ask for a password.
 pub(super) async fn authenticate<S>(
     framed: &mut Framed<S>,
     shared: &Shared,
     channel: &Channel,
     params: &SessionParams,
-) -> Result<bool, SqlError>
+) -> Result<Option<Proof>, SqlError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -137,26 +152,26 @@ where
     let visitor = Visitor { address: channel.address, is_encrypted: channel.is_encrypted, database, user };
     let proof = required_proof(shared, visitor, channel.certified.as_deref())?;
     let verdict: Option<Verdict> = match &proof {
-        Proof::Nothing => return Ok(true),
+        Proof::Nothing | Proof::Certificate => return Ok(Some(proof)),
         Proof::Password => ask(framed, Authentication::CleartextPassword).await?.map(|password| {
             let matches = password.strip_suffix(&[0]).is_some_and(|password| verifier(shared, user).matches(password));
             if matches { Ok(None) } else { Err(wrong_password(user)) }
         }),
         Proof::Scram => scram(framed, &verifier(shared, user), user, channel.end_point.as_deref()).await?,
         Proof::Jwt(issuer) => {
-            let Some(answer) = ask(framed, Authentication::CleartextPassword).await? else { return Ok(false) };
+            let Some(answer) = ask(framed, Authentication::CleartextPassword).await? else { return Ok(None) };
             let token = answer.strip_suffix(&[0]).unwrap_or_default();
             Some(check_token(shared, issuer, token, user).await.map(|()| None))
         }
         Proof::OAuth(issuer) => oauth(framed, shared, issuer, user).await?,
     };
-    let Some(verdict) = verdict else { return Ok(false) };
+    let Some(verdict) = verdict else { return Ok(None) };
 
     withhold(framed, proof.delay(shared, channel.address, user, verdict.is_err())).await?;
     if let Some(last) = verdict? {
         framed.send(&last);
     }
-    Ok(true)
+    Ok(Some(proof))
 }
 
 /// Waits before a verdict. A client that leaves or is evicted frees its socket at once, and never learns the verdict.

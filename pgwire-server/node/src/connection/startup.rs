@@ -107,8 +107,11 @@ async fn negotiate(framed: &mut Client, shared: &Shared, channel: &Channel) -> R
                 negotiate_version(framed, minor, &parameters);
                 let params = SessionParams { has_tls, ..session_params(parameters)? };
                 let session = match authenticate(framed, shared, channel, &params).await {
-                    Ok(false) => return Ok(Wish::Nothing),
-                    Ok(true) => shared.sql.open_session(params.clone()).await,
+                    Ok(None) => return Ok(Wish::Nothing),
+                    Ok(Some(proof)) => {
+                        let session = shared.sql.open_session(params.clone()).await;
+                        session.inspect(|session| session.set_system_user(proof.identity(&params.user)))
+                    }
                     Err(error) => Err(error),
                 };
                 let via = if channel.is_encrypted { "tls" } else { "tcp" };

@@ -61,7 +61,7 @@ impl ConsoleBackend {
     ) -> Result<Option<String>, SqlError> {
         let password = password.to_owned();
         match proof {
-            Proof::Nothing => Ok(None),
+            Proof::Nothing | Proof::Certificate => Ok(None),
             Proof::Jwt(issuer) | Proof::OAuth(issuer) => {
                 authentication::check_token(node, issuer, password.as_bytes(), user).await?;
                 Ok(Some(password))
@@ -149,7 +149,8 @@ impl Backend for ConsoleBackend {
     fn default_user(&self, client: &Client) -> Result<Option<String>, Error> {
         let node = self.node()?;
         let user = client.certified_user.as_deref().unwrap_or(BOOTSTRAP_NAME);
-        Ok(matches!(required_proof(&node, client, user, BOOTSTRAP_NAME), Ok(Proof::Nothing)).then(|| user.to_owned()))
+        Ok(matches!(required_proof(&node, client, user, BOOTSTRAP_NAME), Ok(Proof::Nothing | Proof::Certificate))
+            .then(|| user.to_owned()))
     }
 
     async fn log_in(&self, client: &Client, user: &str, database: &str, password: &str) -> Result<Identity, Error> {
@@ -166,7 +167,7 @@ impl Backend for ConsoleBackend {
         let credential = identity.credential.as_deref().unwrap_or_default();
         let proof = required_proof(&node, client, &identity.user, &identity.database).map_err(console_error)?;
         let is_valid = match proof {
-            Proof::Nothing => true,
+            Proof::Nothing | Proof::Certificate => true,
             Proof::Password | Proof::Scram => {
                 identity.credential == Some(authentication::verifier(&node, &identity.user).to_string())
             }

@@ -70,42 +70,6 @@ pub(super) const EFFECTS: [(&str, &[PgType], PgType, Effect); 35] = [
     ("pg_terminate_backend", &[PgType::Int4, PgType::Int8], PgType::Bool, Effect::TerminateBackend),
 ];
 
-/// The name of a parameter, and its default if it has one.
-type Parameter = (&'static str, Option<&'static str>);
-
-/// The built-in functions whose arguments may be given by name, by how their names begin.
-pub(super) const PARAMETERS: [(&str, &[Parameter]); 6] = {
-    const ZERO: Option<&str> = Some("0");
-    [
-        (
-            "make_interval",
-            &[
-                ("years", ZERO),
-                ("months", ZERO),
-                ("weeks", ZERO),
-                ("days", ZERO),
-                ("hours", ZERO),
-                ("mins", ZERO),
-                ("secs", ZERO),
-            ],
-        ),
-        ("make_date", &[("year", None), ("month", None), ("day", None)]),
-        ("jsonb_path_", &[("target", None), ("path", None), ("vars", Some("{}")), ("silent", None)]),
-        (
-            "jsonb_set",
-            &[
-                ("jsonb_in", None),
-                ("path", None),
-                ("replacement", None),
-                ("create_if_missing", Some("true")),
-                ("null_value_treatment", None),
-            ],
-        ),
-        ("jsonb_insert", &[("jsonb_in", None), ("path", None), ("replacement", None), ("insert_after", None)]),
-        ("parse_ident", &[("str", None), ("strict", None)]),
-    ]
-};
-
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Result<Expr> {
         let (name, filter) = (self.called_name(function)?, function.filter.as_deref());
@@ -134,7 +98,9 @@ impl Binder<'_> {
         let bound = match &function.over {
             Some(over) => self.window_call(&call, &function.name, over),
             None if call.is_hypothetical() => self.hypothetical_call(&call),
-            None if call.is_aggregate() => self.aggregate_call(&call),
+            None if call.is_aggregate() && !self.function_hides_aggregate(&function.name, &call)? => {
+                self.aggregate_call(&call)
+            }
             None => call.check_plain().and_then(|()| self.named_call(&function.name, call.args)),
         };
         let bound = bound.map_err(|error| match (error.code, function.name.0[0].as_ident()) {
@@ -317,14 +283,14 @@ impl Binder<'_> {
 
     /// The arguments in their order. Those of some built-in functions may be given by name.
     pub(super) fn arguments(&mut self, function: &str, args: &[FunctionArg]) -> Result<Vec<Expr>> {
-        let known = PARAMETERS.iter().find(|(prefix, _)| function.starts_with(prefix));
-        let (parameters, mut bound) = (known.map_or(&[][..], |(_, parameters)| parameters), Vec::<Option<Expr>>::new());
+        let parameters = named_parameters(function, args);
+        let mut bound = Vec::<Option<Expr>>::new();
         let unfit =
             || SqlError::new(code::UNDEFINED_FUNCTION, format!("function {function} does not take such arguments"));
         for arg in args {
             let (place, value) = match arg {
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => (bound.len(), self.row_named(name)?),
-                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if known.is_some() => (
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } if !parameters.is_empty() => (
                     parameters.iter().position(|(own, _)| *own == normalize(name)).ok_or_else(unfit)?,
                     self.bind(expr)?,
                 ),
@@ -489,6 +455,20 @@ impl CallSyntax<'_> {
         }
         self.check_not_aggregate()
     }
+}
+
+/// The parameters of the overload that a call with named arguments means.
+fn named_parameters(function: &str, args: &[FunctionArg]) -> Vec<sql_functions::Parameter> {
+    let name = |arg: &FunctionArg| if let FunctionArg::Named { name, .. } = arg { Some(normalize(name)) } else { None };
+    let names = Vec::from_iter(args.iter().filter_map(name));
+    if names.is_empty() {
+        return Vec::new();
+    }
+
+    let count_known = |list: &Vec<sql_functions::Parameter>| {
+        list.iter().skip(args.len() - names.len()).filter(|(own, _)| names.iter().any(|name| name == own)).count()
+    };
+    sql_functions::parameter_lists(function).min_by_key(|list| names.len() - count_known(list)).unwrap_or_default()
 }
 
 /// Whether a function of this name is there without an extension.

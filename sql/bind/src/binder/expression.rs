@@ -114,6 +114,11 @@ impl Binder<'_> {
         let is = |word: &str| ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word);
         match VALUES.into_iter().find(|word| is(word)) {
             Some(function) => self.call(function, Vec::new()),
+            // Unlike in PostgreSQL 16, it is not reserved, so a column of this name wins.
+            None if is("system_user") => match self.identifier(std::slice::from_ref(ident)) {
+                Err(error) if error.code == code::UNDEFINED_COLUMN => self.call("system_user", Vec::new()),
+                found => found,
+            },
             None if is("default") => fail(code::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
             None => self.identifier(std::slice::from_ref(ident)),
         }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use sql_catalog::pg_catalog::FunctionEntry;
+use sql_catalog::pg_catalog::{FunctionEntry, Precedence};
+use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, ExtensionDescriptor, NameRules, RoutineDescriptor};
 use sql_types::{PgType, Type, cast_context};
+use sqlparser::ast;
 
-use super::call::{EFFECTS, PARAMETERS, is_built_in, operator_named};
-use super::routine::choose;
+use super::call::{CallSyntax, EFFECTS, is_built_in, operator_named};
+use super::routine::{choose, given};
 use super::variable::Known;
 use super::{Binder, Result};
 use crate::tree::Expr;
@@ -39,6 +41,43 @@ impl<'a> Binder<'a> {
             self.require_schema_usage(object.schema_id)?;
         }
         Ok(())
+    }
+
+    /// Whether a user's aggregate takes a call that a built-in one fits too. An older built-in one loses only to an exact
+    /// match.
+    pub(super) fn beats_built_in(&self, routine: &RoutineDescriptor, given: &[PgType]) -> bool {
+        let inputs = FunctionEntry::of_routine(routine).inputs;
+        let built_in = FunctionEntry::built_in(&routine.name);
+        let is_better = inputs == given && built_in.iter().all(|function| function.inputs != given);
+        if VERSION_5.has_call(&routine.name, given) {
+            return is_better;
+        }
+
+        match self.context.to_owned().precedence(routine, given, self.routine_id()) {
+            Precedence::Overrides => true,
+            Precedence::Earlier => is_better || built_in.iter().any(|function| function.inputs == inputs),
+            Precedence::Later => is_better,
+        }
+    }
+
+    /// Whether a user's plain function takes a call that has the name of a newer built-in aggregate.
+    pub(super) fn function_hides_aggregate(&mut self, name: &ast::ObjectName, call: &CallSyntax<'_>) -> Result<bool> {
+        if self.pinned.is_some() {
+            return Ok(self.pinned_routine(name)?.is_some_and(|routine| routine.aggregate.is_none()));
+        }
+        if !call.user_aggregates.is_empty()
+            || name.0.len() > 1
+            || !self.context.catalog.has_routine_named(&call.name)
+            || VERSION_5.has_function(&call.name, call.args.len())
+        {
+            return Ok(false);
+        }
+
+        let (parts, args) = ([call.name.clone()], self.trial_arguments(call.args)?);
+        let mut found = self.routines_of(&parts)?;
+        self.remove_yielding(&parts, &mut found, &args);
+        let chosen = choose(&call.name, found, &args, false, self.context)?;
+        Ok(chosen.is_some_and(|(routine, _)| self.beats_built_in(&routine, &given(&args))))
     }
 
     /// Removes the routines that must leave a call of this name to a built-in, an extension's or an older function.
@@ -117,7 +156,7 @@ pub(super) fn built_in_accepts(name: &str, types: &[Type], has_names: bool) -> b
 
     if sql_functions::exists(name) {
         return sql_functions::resolve(name, types).is_ok()
-            || (has_names && PARAMETERS.iter().any(|(prefix, _)| name.starts_with(prefix)))
+            || (has_names && sql_functions::parameter_lists(name).next().is_some())
             || (has_names && sql_functions::resolve_variadic(name, types).is_ok())
             || matches!(name, "greatest" | "least");
     }

@@ -98,7 +98,8 @@ impl Binder<'_> {
         let mut found = self.routines_of(&parts)?;
         if is_built_in && !found.is_empty() && !self.has_user_overloads(own) {
             let context = self.context.to_owned();
-            found.retain(|routine| context.precedence(routine, args.len()) == Precedence::Overrides);
+            let untyped = vec![PgType::Unknown; args.len()];
+            found.retain(|routine| context.precedence(routine, &untyped, self.routine_id()) == Precedence::Overrides);
         }
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {
             return Ok(None);
@@ -176,7 +177,7 @@ impl Binder<'_> {
         let Some((routine, _)) = best.as_ref() else { return choose(name, routines, args, true, self.context) };
         let inputs = FunctionEntry::of_routine(routine).inputs;
 
-        let precedence = self.context.to_owned().precedence(routine, args.len());
+        let precedence = self.context.to_owned().precedence(routine, &given(args), self.routine_id());
         if precedence == Precedence::Overrides {
             return Ok(best);
         }

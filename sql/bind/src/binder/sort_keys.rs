@@ -78,6 +78,10 @@ impl Binder<'_> {
                 let keys = self.keyed_pair([args.remove(0), args.remove(0)], Compared::Equality)?;
                 args.splice(..0, keys);
             }
+            "array_sort" => {
+                super::coerce::check_comparable(&args[0].ty, "ordering")?;
+                function.order = self.order_of_key(&args[0], Compared::Order)?;
+            }
             "citext_lt" | "citext_le" | "citext_gt" | "citext_ge" | "citext_cmp" => {
                 args = self.keyed_pair([args.remove(0), args.remove(0)], Compared::Order)?.into();
             }
@@ -212,7 +216,7 @@ fn bytewise_search(function: &Resolved) -> Option<&'static str> {
         | "^@" => Some("substring searches"),
         name @ ("array_remove" | "array_replace") => Some(name),
         name if sql_functions::is_hash_function(name) && name.starts_with("hash") => Some(name),
-        "upper" | "lower" | "initcap" => None,
+        "upper" | "lower" | "initcap" | "casefold" => None,
         _ => function.uses_collation().then_some("regular expressions"),
     }
 }

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use sql_catalog::pg_catalog::FunctionEntry;
 use sql_catalog::{AggregateMode, BuiltIn, ParameterMode, Privileges, RoutineDescriptor, RoutineType};
 use sql_error::{SqlError, code};
 use sql_functions::{AggregateFunction, Polymorphism, is_aggregate};
@@ -15,7 +14,7 @@ use super::call::{CallSyntax, is_built_in, types_of};
 use super::literal::string;
 use super::operator::operand;
 use super::precedence::has_built_in_name;
-use super::routine::{Argument, Candidate, choose, given};
+use super::routine::{Argument, choose, given};
 use super::{Binder, Result, fail, name_parts, refuse_any};
 use crate::tree::{Expr, FrameBound, Op, RoutineCall, UserAggregate};
 
@@ -93,7 +92,7 @@ impl Binder<'_> {
         let has_built_in = built_in.as_ref().is_ok_and(|function| !function.is_ordered_set());
         let chosen = choose(&syntax.name, syntax.user_aggregates.clone(), &args, false, self.context);
         let chosen = match has_built_in {
-            true => chosen.ok().flatten().filter(|chosen| beats_built_in(chosen, &given(&args))),
+            true => chosen.ok().flatten().filter(|(routine, _)| self.beats_built_in(routine, &given(&args))),
             false => chosen?,
         };
         let Some(chosen) = chosen else {
@@ -209,14 +208,6 @@ impl Binder<'_> {
             is_strict,
         })
     }
-}
-
-/// A built-in aggregate that fits loses only to an exact match, or if PostgreSQL 15 does not have it.
-fn beats_built_in((routine, _): &Candidate, given: &[PgType]) -> bool {
-    let built_in = FunctionEntry::built_in(&routine.name);
-    built_in.is_empty()
-        || (FunctionEntry::of_routine(routine).inputs == given
-            && built_in.iter().all(|function| function.inputs != given))
 }
 
 fn mode_for<'r>(

@@ -27,11 +27,13 @@ const PRINTING: [&str; 12] = [
 ];
 
 /// Functions that take or return a `timestamptz` without reading `TimeZone`.
-const ZONE_INDEPENDENT: [&str; 12] = [
+const ZONE_INDEPENDENT: [&str; 15] = [
     "[]",
     "[:]",
     "array_length",
     "array_lower",
+    "array_reverse",
+    "array_sort",
     "array_upper",
     "cardinality",
     "date_bin",
@@ -40,6 +42,7 @@ const ZONE_INDEPENDENT: [&str; 12] = [
     "least",
     "num_nonnulls",
     "num_nulls",
+    "uuid_extract_timestamp",
 ];
 
 /// Whether the result for the same arguments may differ in another session, or later.
@@ -119,7 +122,7 @@ pub(super) fn depends_on_time_zone(expr: &Expr) -> bool {
     match &expr.op {
         Op::Cast(_) if scalar(expr.ty.base) == PgType::TimeTz => scalar(expr.args[0].ty.base) != PgType::TimeTz,
         Op::Call(function) if function.name == "timezone" => {
-            expr.ty.base == PgType::TimeTz && expr.args[0].ty.base.is_string()
+            expr.args.len() == 1 || (expr.ty.base == PgType::TimeTz && expr.args[0].ty.base.is_string())
         }
         _ if !types(expr).any(is_zoned) => false,
         Op::Cast(_) => !types(expr).all(is_zoned),
@@ -127,7 +130,7 @@ pub(super) fn depends_on_time_zone(expr: &Expr) -> bool {
         Op::Call(function) => {
             !(ZONE_INDEPENDENT.contains(&function.name)
                 || base_types().any(|ty| ty.range().is_some())
-                || (function.name == "to_timestamp" && expr.args.len() == 1))
+                || matches!((function.name, expr.args.len()), ("to_timestamp", 1) | ("date_add" | "date_subtract", 3)))
         }
         _ => false,
     }

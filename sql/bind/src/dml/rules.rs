@@ -169,7 +169,7 @@ impl BoundRules {
 
     /// Records that inserted rows get one of `values` for the column at `position`.
     pub(super) fn note_inserted<'e>(&mut self, position: usize, values: impl IntoIterator<Item = &'e Expr>) {
-        let is_random = |value: &Expr| matches!(&value.op, Op::Call(function) if matches!(function.name, "gen_random_uuid" | "uuid_generate_v4"));
+        let is_random = |value: &Expr| matches!(&value.op, Op::Call(function) if matches!(function.name, "gen_random_uuid" | "uuid_generate_v4" | "uuidv4"));
         let mut row_triggers = self.table.triggers.iter().filter(|trigger| trigger.is_for_each_row);
         let may_be_replaced =
             row_triggers.any(|trigger| trigger.is_before && trigger.events.contains(&Command::Insert));

@@ -2,8 +2,10 @@
 //!
 //! `<table>.tsv` holds a table's rows in COPY's text format, in the order of their OIDs, restricted to the types, functions and operators
 //! there are, and to what these name. `jepsen/clients/catalog.py` writes them from PostgreSQL's, and checks that they are true.
+//! `<table>_18.tsv` has the rows that PostgreSQL 16 to 18 added. Their objects exist under any `postgresql_version`, but are listed only
+//! under 18.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use sql_context::Row;
@@ -30,16 +32,28 @@ const FILES: [(&str, &str); 15] = [
     ("pg_type", include_str!("builtin/pg_type.tsv")),
 ];
 
+const NEWER_FILES: [(&str, &str); 3] = [
+    ("pg_aggregate", include_str!("builtin/pg_aggregate_18.tsv")),
+    ("pg_cast", include_str!("builtin/pg_cast_18.tsv")),
+    ("pg_proc", include_str!("builtin/pg_proc_18.tsv")),
+];
+
 static ROWS: LazyLock<BTreeMap<&'static str, Vec<Row>>> = LazyLock::new(|| {
     let _suspended = sql_error::checkpoint::suspend();
     let read = |(name, file): (&'static str, &'static str)| {
         let table = layout::table("pg_catalog", name).expect("the files are of tables of pg_catalog");
-        let mut rows: Vec<Row> = file.lines().map(|line| parse(table, line)).collect();
+        let newer = NEWER_FILES.iter().filter(|(own, _)| *own == name).flat_map(|(_, file)| file.lines());
+        let mut rows: Vec<Row> = file.lines().chain(newer).map(|line| parse(table, line)).collect();
         // `row_of` searches by OID.
         rows.sort_by_key(|row| row[0].as_i64());
         (name, rows)
     };
     FILES.into_iter().map(read).collect()
+});
+
+static NEWER_OIDS: LazyLock<BTreeMap<&str, BTreeSet<i64>>> = LazyLock::new(|| {
+    let oid = |line: &str| line.split('\t').next()?.parse().ok();
+    NEWER_FILES.into_iter().map(|(name, file)| (name, file.lines().filter_map(oid).collect())).collect()
 });
 
 /// How a function is written down.
@@ -58,12 +72,23 @@ static SIGNATURES: LazyLock<BTreeMap<u32, Signature>> = LazyLock::new(|| {
         let oid = next().parse().expect("function_signatures.tsv starts each line with an OID");
         (oid, Signature { result: next(), arguments: next() })
     };
-    include_str!("builtin/function_signatures.tsv").lines().map(read).collect()
+    let files = [include_str!("builtin/function_signatures.tsv"), include_str!("builtin/function_signatures_18.tsv")];
+    files.into_iter().flat_map(str::lines).map(read).collect()
 });
 
 /// A built-in table's rows; none for a table there is nothing to say of.
 pub fn rows(table: &SystemTable) -> &'static [Row] {
     ROWS.get(table.name).map_or(&[], Vec::as_slice)
+}
+
+/// Whether PostgreSQL 15 lacks the built-in function with this OID.
+pub fn is_newer(oid: u32) -> bool {
+    NEWER_OIDS["pg_proc"].contains(&i64::from(oid))
+}
+
+/// The OIDs of the rows of a table that PostgreSQL 15 lacks, if there are any.
+pub fn newer_rows(table: &SystemTable) -> Option<&'static BTreeSet<i64>> {
+    NEWER_OIDS.get(table.name)
 }
 
 /// The signature of the function with that OID.

@@ -65,12 +65,34 @@ pub enum PrintFunction {
     Rule,
     /// `pg_describe_object`.
     Object,
+    /// `pg_input_is_valid`. Like the next two, it prints nothing, but needs the parser and the binder.
+    InputIsValid,
+    /// `pg_input_error_info`.
+    InputError,
+    /// `to_regtypemod`.
+    TypeModifier,
+}
+
+impl PrintFunction {
+    /// The fields of its result, if that is a row.
+    pub fn columns(self) -> Option<&'static [(&'static str, PgType)]> {
+        use PgType::Text;
+        match self {
+            Self::InputError => Some(&[("message", Text), ("detail", Text), ("hint", Text), ("sql_error_code", Text)]),
+            _ => None,
+        }
+    }
 }
 
 impl Definition {
     /// Which definition it prints, if any. [`Definition::call`] cannot compute such a function.
     pub fn prints(&self) -> Option<PrintFunction> {
         if let Compute::Print(function) = self.compute { Some(function) } else { None }
+    }
+
+    /// The fields of its result, if that is a row.
+    pub fn columns(&self) -> Option<&'static [(&'static str, PgType)]> {
+        self.prints()?.columns()
     }
 
     /// The type that an untyped literal or parameter has at a position, where it is not a name.
@@ -87,6 +109,7 @@ impl Definition {
                 Some(PgType::Int4)
             }
             ("brin_summarize_range" | "brin_desummarize_range", 1) => Some(PgType::Int8),
+            ("pg_input_is_valid" | "pg_input_error_info" | "to_regtypemod", _) => Some(PgType::Text),
             ("pg_size_pretty", 0) => Some(PgType::Numeric),
             _ => None,
         }

@@ -11,14 +11,16 @@
 
 use std::collections::BTreeMap;
 
-use sql_context::SessionBase;
 use sql_context::names::is_temporary_schema;
+use sql_context::{PostgresVersion, SessionBase};
 use sql_error::SqlError;
 use sql_types::PgType;
 
 use super::{Catalog, RelationRef};
 use crate::ExtensionDescriptor;
-use crate::descriptor::{CastDescriptor, DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, ScopeEntry};
+use crate::descriptor::{
+    CastDescriptor, DATABASE_OWNER_OID, IndexScope, NamedObject, RoutineDescriptor, RoutineVolatility, ScopeEntry,
+};
 
 /// Carries an index's scope into the functions that it calls. No client can spell a name with a NUL.
 const SCOPE_SETTING: &str = "\0index.scope";
@@ -33,6 +35,7 @@ pub struct NameRules<'a> {
     viewer: Viewer,
     /// The routine whose body has the names.
     body: Option<&'a RoutineDescriptor>,
+    version: PostgresVersion,
 }
 
 #[derive(Clone)]
@@ -93,6 +96,14 @@ impl<'a> NameRules<'a> {
                 && routine.inputs().any(|input| input.ty.pg_type() == ty)
         };
         self.may_replace_built_in(id) || arguments.into_iter().any(is_own_type)
+    }
+
+    /// Whether the built-in functions that version 5 lacked yield to the users' functions that may replace them. Stored
+    /// values depend on indexes and immutable functions, so names there must not change with `postgresql_version`.
+    pub(crate) fn prefers_users_functions(&self) -> bool {
+        self.version == PostgresVersion::V15
+            || !matches!(self.viewer, Viewer::Role(_))
+            || self.body.is_some_and(|body| body.volatility == RoutineVolatility::Immutable)
     }
 
     /// Whether a routine got its name after the current body was written. Unless it [may take](Self::may_take_call) a
@@ -186,18 +197,26 @@ impl Catalog {
             Some(UNSCOPED) => Viewer::UnscopedIndex,
             Some(list) => Viewer::Index(list.split(',').filter_map(entry).collect()),
         };
-        NameRules { catalog: self, database_id: session.database_id, path: &session.search_path, viewer, body: None }
+        let (path, version) = (&session.search_path, session.settings.postgres_version());
+        NameRules { catalog: self, database_id: session.database_id, path, viewer, body: None, version }
     }
 
     /// The rules for a role, under an empty search path.
     pub fn name_rules_of_role(&self, role: u32, database_id: u32) -> NameRules<'_> {
-        NameRules { catalog: self, database_id, path: &[], viewer: Viewer::Role(role), body: None }
+        NameRules {
+            catalog: self,
+            database_id,
+            path: &[],
+            viewer: Viewer::Role(role),
+            body: None,
+            version: PostgresVersion::V15,
+        }
     }
 
     /// The rules for the functions of an index, under an empty search path.
     pub fn name_rules_of_index(&self, scope: Option<&IndexScope>) -> NameRules<'_> {
         let viewer = scope.map_or(Viewer::UnscopedIndex, |scope| Viewer::Index(self.ids_in_scope(scope)));
-        NameRules { catalog: self, database_id: 0, path: &[], viewer, body: None }
+        NameRules { catalog: self, database_id: 0, path: &[], viewer, body: None, version: PostgresVersion::V15 }
     }
 
     /// The setting under which [`Catalog::name_rules`] returns the rules of an index.

@@ -1,10 +1,14 @@
 //! What each aggregate remembers, and how it ends.
 
+use std::collections::BTreeSet;
+
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, code};
 use sql_extensions::vector;
 use sql_storage::integer_datum;
-use sql_types::{BinaryOperator, Datum, JsonbBuilder, Numeric, PgType, TypeSettings, arithmetic, compare, json, range};
+use sql_types::{
+    BinaryOperator, Datum, JsonKind, JsonbBuilder, Numeric, PgType, TypeSettings, arithmetic, compare, json, range,
+};
 
 use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
@@ -27,6 +31,8 @@ pub struct Accumulator {
     statistics: Option<Box<Statistics>>,
     /// The open array or object of a jsonb aggregate.
     document: Option<Box<JsonbBuilder>>,
+    /// The keys so far, if they must be unique.
+    keys: BTreeSet<String>,
 }
 
 impl Accumulator {
@@ -64,15 +70,7 @@ impl Accumulator {
             (Kind::UserDefined, _) => return Err(SqlError::internal("a user-defined aggregate has no accumulator")),
             _ if function.sums_integers() => self.integers += i128::from(args[0].as_i64().unwrap_or(0)),
             (Kind::Spread | Kind::Regression, _) => self.statistics.get_or_insert_default().add(args, self.count)?,
-            (Kind::JsonArray | Kind::JsonObject, _) if function.result.base == PgType::Jsonb => {
-                self.add_jsonb(function, args, settings)?
-            }
-            (Kind::JsonArray | Kind::JsonObject, Datum::Text(all)) => add_json(all, function, args, settings)?,
-            (Kind::JsonArray | Kind::JsonObject, value) => {
-                let mut all = String::new();
-                add_json(&mut all, function, args, settings)?;
-                *value = Datum::Text(all);
-            }
+            (Kind::JsonArray | Kind::JsonObject, _) => self.add_json_item(function, args, settings)?,
             (Kind::Array, all) if function.args[0].is_nested_in_arrays() => {
                 if all.is_null() {
                     *all = Datum::array(function.result.base.element().unwrap_or(PgType::Text), Vec::new());
@@ -113,25 +111,59 @@ impl Accumulator {
         Ok(())
     }
 
-    fn add_jsonb(
+    /// Adds an element, or a key with its value. The `_strict` aggregates skip NULL, but still check its key.
+    fn add_json_item(
         &mut self,
         function: &AggregateFunction,
         args: &[Datum],
         settings: &TypeSettings,
     ) -> Result<(), SqlError> {
+        let is_binary = function.result.base == PgType::Jsonb;
+        let key = if let [key, _] = args { Some(json_build::key(key, function.args[0].base, settings)?) } else { None };
+        if let Some(key) = key.as_deref().filter(|_| function.name.contains("_unique"))
+            && !self.keys.insert(key.to_owned())
+        {
+            let mut message = "duplicate JSON object key value".to_owned();
+            if !is_binary {
+                message.push_str(": ");
+                json::write_string(key, &mut message);
+            }
+            return Err(SqlError::new("22030", message));
+        }
+
+        let (value, ty) = (&args[args.len() - 1], function.args[args.len() - 1].base);
+        // PostgreSQL's jsonb objects also lose JSON nulls.
+        let is_json_null = || match value {
+            Datum::Jsonb(value) => value.root().kind() == JsonKind::Null,
+            Datum::Json(text) => text.trim_ascii() == "null",
+            _ => false,
+        };
+        let is_skipped =
+            function.name.ends_with("_strict") && (value.is_null() || (is_binary && key.is_some() && is_json_null()));
+
+        if !is_binary {
+            let mut all = if let Datum::Text(all) = std::mem::take(&mut self.value) { all } else { String::new() };
+            if !is_skipped {
+                add_json(&mut all, key.as_deref(), value, ty, settings)?;
+            }
+            self.value = Datum::Text(all);
+            return Ok(());
+        }
+
         let out = self.document.get_or_insert_with(|| {
             let mut out = Box::<JsonbBuilder>::default();
-            if args.len() == 2 {
+            if key.is_some() {
                 out.begin_object()
             } else {
                 out.begin_array()
             }
             out
         });
-        if let [key, _] = args {
-            out.string(&json_build::key(key, function.args[0].base, settings)?);
+        if is_skipped {
+            return Ok(());
         }
-        jsonb::build::add(out, &args[args.len() - 1], function.args[args.len() - 1].base, settings)
+        key.iter().for_each(|key| out.string(key));
+        jsonb::build::add(out, value, ty, settings)
     }
 
     /// Takes the oldest row back. Returns false if that cannot be done exactly, and then the accumulator is of no use.
@@ -197,16 +229,17 @@ impl Accumulator {
 /// Adds an element, or a key with its value, spaced as PostgreSQL spaces them.
 fn add_json(
     all: &mut String,
-    function: &AggregateFunction,
-    args: &[Datum],
+    key: Option<&str>,
+    value: &Datum,
+    ty: PgType,
     settings: &TypeSettings,
 ) -> Result<(), SqlError> {
     if !all.is_empty() {
-        all.push_str(if matches!(args, [Datum::Array(_) | Datum::Record(_)]) { ", \n " } else { ", " });
+        all.push_str(if matches!((key, value), (None, Datum::Array(_) | Datum::Record(_))) { ", \n " } else { ", " });
     }
-    if let [key, _] = args {
-        json::write_string(&json_build::key(key, function.args[0].base, settings)?, all);
+    if let Some(key) = key {
+        json::write_string(key, all);
         all.push_str(" : ");
     }
-    json_build::write(all, &args[args.len() - 1], function.args[args.len() - 1].base, settings)
+    json_build::write(all, value, ty, settings)
 }

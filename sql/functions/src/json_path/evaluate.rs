@@ -3,42 +3,20 @@
 //! A lax path takes an array for its elements where it wants something else, anything else for an array of itself, and what is missing
 //! for nothing. Within a predicate, what goes wrong makes it unknown.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 
 use sql_context::interrupt;
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::json_path::{Expression, Predicate, Step, regexp_flags};
-use sql_types::{Datum, JsonKind, Jsonb, JsonbRef, Numeric, PgType, TypeSettings, arithmetic, parse_text};
+use sql_types::{Datum, JsonKind, JsonbBuilder, JsonbRef, Numeric, TypeSettings, arithmetic};
 
+use super::item::Item;
+use super::{datetime, methods};
 use crate::letters::Letters;
 
-/// A part of the document, or a scalar that was computed.
-#[derive(Clone)]
-pub enum Item<'a> {
-    Part(JsonbRef<'a>),
-    Computed(Jsonb),
-}
-
-impl Item<'_> {
-    pub fn value(&self) -> JsonbRef<'_> {
-        match self {
-            Item::Part(part) => *part,
-            Item::Computed(scalar) => scalar.root(),
-        }
-    }
-
-    fn is_array(&self) -> bool {
-        self.value().kind() == JsonKind::Array
-    }
-
-    fn is_object(&self) -> bool {
-        self.value().kind() == JsonKind::Object
-    }
-
-    fn as_str(&self) -> Option<&str> {
-        self.value().as_str()
-    }
-}
+/// Separates the IDs of computed objects from offsets in the document.
+const GENERATED_ID_STEP: i64 = 10_000_000_000;
 
 /// Unknown is none.
 type Truth = Option<bool>;
@@ -54,6 +32,10 @@ pub struct Evaluator<'a> {
     pub variables: Option<JsonbRef<'a>>,
     pub is_lax: bool,
     pub letters: Letters,
+    /// The session's settings, if its time zone may be used.
+    pub zone: Option<&'a TypeSettings>,
+    /// The number of objects outside the document that `keyvalue()` has taken apart.
+    pub objects: Cell<i64>,
 }
 
 /// Where in a path an expression stands.
@@ -70,15 +52,10 @@ fn number_of(item: &Item<'_>) -> Option<Numeric> {
     item.value().as_number()
 }
 
-fn of_number(number: &Numeric) -> Item<'static> {
-    Item::Computed(Jsonb::number(number))
-}
-
 /// The elements or the members' values.
 fn children<'a>(item: &Item<'a>) -> Vec<Item<'a>> {
-    let Item::Part(part) = item else { return Vec::new() };
-    checkpoint::allocate(part.count() * size_of::<Item<'_>>());
-    part.elements().chain(part.members().map(|(_, value)| value)).map(Item::Part).collect()
+    checkpoint::allocate(item.value().count() * size_of::<Item<'_>>());
+    item.parts(|whole| whole.elements().chain(whole.members().map(|(_, value)| value)).collect())
 }
 
 impl<'a> Evaluator<'a> {
@@ -101,7 +78,7 @@ impl<'a> Evaluator<'a> {
             Expression::Literal(value) => Item::Part(value.root()),
             Expression::Root => Item::Part(self.root),
             Expression::Current => place.current.clone(),
-            Expression::Last => of_number(&place.last.into()),
+            Expression::Last => Item::number(&place.last.into()),
             Expression::Variable(name) => match self.variables.map(|variables| variables.member(name)) {
                 Some(Some(value)) => Item::Part(value),
                 Some(None) => {
@@ -123,7 +100,7 @@ impl<'a> Evaluator<'a> {
                         if *is_minus { '-' } else { '+' }
                     );
                     let number = number_of(&item).ok_or_else(|| SqlError::new("2203B", message))?;
-                    out.push(of_number(&if *is_minus { number.negate() } else { number }));
+                    out.push(Item::number(&if *is_minus { number.negate() } else { number }));
                 }
                 return Ok(());
             }
@@ -140,7 +117,7 @@ impl<'a> Evaluator<'a> {
                     number.map(Datum::Numeric).ok_or_else(|| SqlError::new("22038", message()))
                 };
                 match arithmetic(*operator, &single(&left, "left")?, &single(&right, "right")?)? {
-                    Datum::Numeric(number) => of_number(&number),
+                    Datum::Numeric(number) => Item::number(&number),
                     _ => return Err(SqlError::internal("arithmetic on numerics gives another type")),
                 }
             }
@@ -173,7 +150,7 @@ impl<'a> Evaluator<'a> {
         for step in steps {
             let unwraps = !matches!(
                 step,
-                Step::AllElements | Step::Elements(_) | Step::Descendants(..) | Step::Method("type" | "size")
+                Step::AllElements | Step::Elements(_) | Step::Descendants(..) | Step::Method("type" | "size", _)
             );
             let before = std::mem::take(&mut items).into_iter();
             let mut before = before.flat_map(|item| if unwraps { self.unwrapped(item) } else { vec![item] });
@@ -197,8 +174,8 @@ impl<'a> Evaluator<'a> {
             |code, what: &str, kind: &str| misfit(code, format!("jsonpath {what} can only be applied to an {kind}"));
         let is_array = item.is_array() || self.is_lax;
         match (step, &item) {
-            (Step::Member(key), Item::Part(object)) if item.is_object() => match object.member(key) {
-                Some(value) => out.push(Item::Part(value)),
+            (Step::Member(key), _) if item.is_object() => match item.member(key) {
+                Some(value) => out.push(value),
                 None => return misfit("2203A", format!("JSON object does not contain key \"{key}\"")),
             },
             (Step::Member(_), _) => return only_for("2203A", "member accessor", "object"),
@@ -207,19 +184,12 @@ impl<'a> Evaluator<'a> {
             }
             (Step::AllElements, _) if !is_array => return only_for("22039", "wildcard array accessor", "array"),
             (Step::Elements(_), _) if !is_array => return only_for("22039", "array accessor", "array"),
-            (Step::Method("size"), _) if !is_array => return only_for("22039", "item method .size()", "array"),
+            (Step::Method("size", _), _) if !is_array => return only_for("22039", "item method .size()", "array"),
             (Step::AllElements, _) if !item.is_array() => out.push(item),
             (Step::AllMembers | Step::AllElements, _) => out.extend(children(&item)),
             (Step::Elements(subscripts), _) => {
-                let array = if let Item::Part(part) = item
-                    && item.is_array()
-                {
-                    Some(part)
-                } else {
-                    None
-                };
-                let element = |at| array.and_then(|array| array.element(at)).map_or_else(|| item.clone(), Item::Part);
-                let place = Place { last: array.map_or(1, JsonbRef::count) as i64 - 1, ..place };
+                let element = |at| item.is_array().then(|| item.element(at)).flatten().unwrap_or_else(|| item.clone());
+                let place = Place { last: if item.is_array() { item.value().count() as i64 - 1 } else { 0 }, ..place };
                 for (from, to) in subscripts {
                     let from = self.subscript(from, place)?;
                     let to = to.as_ref().map_or(Ok(from), |to| self.subscript(to, place))?;
@@ -242,9 +212,37 @@ impl<'a> Evaluator<'a> {
             (Step::Filter(condition), _) => {
                 out.extend((self.test(condition, Place { current: &item, ..place })? == Some(true)).then_some(item));
             }
-            (Step::DateTime(_), _) => return Err(SqlError::unsupported("the JSON path method datetime()")),
-            (Step::Method("keyvalue"), _) => return Err(SqlError::unsupported("the JSON path method keyvalue()")),
-            (Step::Method(name), _) => out.push(method(name, &item)?),
+            (Step::DateTime(template), _) => {
+                out.push(datetime::apply("datetime", template.as_deref(), None, &item, self.zone)?);
+            }
+            (Step::Method(name, precision), _) if datetime::result_type(name).is_some() => {
+                out.push(datetime::apply(name, None, precision.first().copied(), &item, self.zone)?);
+            }
+            (Step::Method("keyvalue", _), _) => self.key_values(&item, out)?,
+            (Step::Method(name, arguments), _) => out.push(methods::apply(name, arguments, &item)?),
+        }
+        Ok(())
+    }
+
+    /// An object for each member. The `id` tells their objects apart: it is their offset in the document.
+    fn key_values(&self, item: &Item<'a>, out: &mut Vec<Item<'a>>) -> Result<(), SqlError> {
+        if !item.is_object() {
+            return Err(SqlError::new("2203C", "jsonpath item method .keyvalue() can only be applied to an object"));
+        }
+
+        let id = match item {
+            Item::Part(part) if let Some(offset) = part.offset_in(self.root) => offset as i64,
+            _ => (self.objects.replace(self.objects.get() + 1) + 1) * GENERATED_ID_STEP,
+        };
+        for (key, value) in item.value().members() {
+            let mut pair = JsonbBuilder::default();
+            pair.begin_object();
+            pair.string("id");
+            pair.integer(id);
+            pair.string("key");
+            pair.string(key);
+            pair.member("value", value);
+            out.push(Item::Computed(pair.finish()?));
         }
         Ok(())
     }
@@ -283,11 +281,16 @@ impl<'a> Evaluator<'a> {
             },
             Predicate::Compare(orders, left, right) => {
                 let (left, right) = (self.operands(left, place)?, self.operands(right, place)?);
-                self.any(
-                    left.iter().flat_map(|left| {
-                        right.iter().map(move |right| Ok(compare(orders, left.value(), right.value())))
-                    }),
-                )
+                self.any(left.iter().flat_map(|left| {
+                    right.iter().map(move |right| match (left.as_datetime(), right.as_datetime()) {
+                        (Some(left), Some(right)) => {
+                            Ok(datetime::order(left, right, self.zone)?.map(|order| orders.contains(&order)))
+                        }
+                        (Some(_), None) if right.as_str().is_some() => Ok(None),
+                        (None, Some(_)) if left.as_str().is_some() => Ok(None),
+                        _ => Ok(compare(orders, left.value(), right.value())),
+                    })
+                }))
             }
             Predicate::StartsWith(whole, start) => {
                 let wholes = self.operands(whole, place)?;
@@ -323,22 +326,4 @@ fn compare(orders: &[Ordering], left: JsonbRef<'_>, right: JsonbRef<'_>) -> Trut
         (JsonKind::Null, _) | (_, JsonKind::Null) => Some(orders == [Ordering::Less, Ordering::Greater]),
         _ => None,
     }
-}
-
-fn method(name: &str, item: &Item<'_>) -> Result<Item<'static>, SqlError> {
-    let wrong =
-        || SqlError::new("22036", format!("jsonpath item method .{name}() can only be applied to a numeric value"));
-    let number = || number_of(item).ok_or_else(wrong);
-    Ok(of_number(&match (name, item.as_str()) {
-        ("type", _) => return Ok(Item::Computed(Jsonb::string(item.value().kind().name()))),
-        ("size", _) => Numeric::from(if item.is_array() { item.value().count() as i64 } else { 1 }),
-        ("abs", _) => number()?.abs(),
-        ("floor", _) => number()?.floor(),
-        ("ceiling", _) => number()?.ceil(),
-        (_, Some(text)) => match parse_text(text, PgType::Float8, -1, &TypeSettings::default()) {
-            Ok(Datum::Float8(double)) if double.is_finite() => Numeric::from_f64(double),
-            _ => return Err(wrong()),
-        },
-        _ => Some(number()?).filter(|number| number.to_f64().is_finite()).ok_or_else(wrong)?,
-    }))
 }

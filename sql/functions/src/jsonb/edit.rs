@@ -35,11 +35,13 @@ pub(super) fn register(r: &mut Registry) {
             .called_on_null();
     }
     r.strict("jsonb[]=", &[Jsonb, TextArray, Jsonb], Jsonb, |_, a| assign(a)).called_on_null();
-    r.strict("jsonb_strip_nulls", &[Jsonb], Jsonb, |_, a| {
-        let mut out = JsonbBuilder::default();
-        strip_nulls(document(&a[0]), &mut out);
-        out.finish().map(Datum::Jsonb)
-    });
+    for args in [&[Jsonb][..], &[Jsonb, PgType::Bool]] {
+        r.strict("jsonb_strip_nulls", args, Jsonb, |_, a| {
+            let mut out = JsonbBuilder::default();
+            strip_nulls(document(&a[0]), a.get(1) == Some(&Datum::Bool(true)), &mut out);
+            out.finish().map(Datum::Jsonb)
+        });
+    }
 }
 
 /// The elements of an array that may have no more than one dimension.
@@ -79,7 +81,7 @@ fn remove_keys(value: JsonbRef<'_>, keys: &[Datum]) -> Result<Datum> {
     out.finish().map(Datum::Jsonb)
 }
 
-fn strip_nulls(value: JsonbRef<'_>, out: &mut JsonbBuilder) {
+fn strip_nulls(value: JsonbRef<'_>, in_arrays: bool, out: &mut JsonbBuilder) {
     match value.kind() {
         JsonKind::Object => out.begin_object(),
         JsonKind::Array => out.begin_array(),
@@ -88,9 +90,11 @@ fn strip_nulls(value: JsonbRef<'_>, out: &mut JsonbBuilder) {
     level(|| {
         for (key, member) in value.members().filter(|(_, member)| member.kind() != JsonKind::Null) {
             out.string(key);
-            strip_nulls(member, out);
+            strip_nulls(member, in_arrays, out);
         }
-        value.elements().for_each(|element| strip_nulls(element, out));
+        for element in value.elements().filter(|element| !in_arrays || element.kind() != JsonKind::Null) {
+            strip_nulls(element, in_arrays, out);
+        }
     });
     out.end();
 }

@@ -3,6 +3,8 @@
 //! The text is read into fields, which then make a date and a time. As in PostgreSQL, a field that is zero counts as not given, and blanks
 //! around fields are passed over unless the template says `FX`.
 
+pub mod standard;
+
 use sql_error::{SqlError, checkpoint};
 use sql_types::TimeZone;
 use sql_types::datetime::{
@@ -69,6 +71,7 @@ struct Fields {
     zone_sign: i64,
     zone_hours: i64,
     zone_minutes: i64,
+    named_zone: Option<TimeZone>,
 }
 
 #[derive(Default)]
@@ -136,10 +139,7 @@ impl<'a> Reader<'a> {
                 self.is_exact = true;
                 return Ok(());
             }
-            "TZ" | "OF" => {
-                let message = format!("formatting field \"{}\" is only supported in to_char", field.written);
-                return Err(SqlError::new("0A000", message));
-            }
+            "TZ" | "OF" => return self.zone(field),
             "AM" | "PM" => self.one_of(field, ["AM", "PM"])?,
             "A.M." | "P.M." => self.one_of(field, ["A.M.", "P.M."])?,
             "AD" | "BC" => self.one_of(field, ["AD", "BC"])?,
@@ -156,6 +156,28 @@ impl<'a> Reader<'a> {
             }
         };
         self.fields.set(field, value)
+    }
+
+    /// An offset with optional minutes. `TZ` also takes the longest abbreviation that the text starts with.
+    fn zone(&mut self, field: &Field<'_>) -> Result<(), SqlError> {
+        if field.pattern == "TZ" && self.rest.starts_with(|c: char| c.is_ascii_alphabetic()) {
+            let starts_with =
+                |name: &str| self.rest.get(..name.len()).is_some_and(|head| head.eq_ignore_ascii_case(name));
+            let Some((name, zone)) = TimeZone::all_abbreviated().filter(|(name, _)| starts_with(name)).last() else {
+                return Err(invalid(format!("invalid value \"{}\" for \"{}\"", self.rest, field.written))
+                    .detail("Time zone abbreviation is not recognized."));
+            };
+            self.take(name.len());
+            self.fields.named_zone = Some(zone);
+            return Ok(());
+        }
+
+        self.fields.zone_hours = self.number(&Field { pattern: "TZH", ..*field }, None)?;
+        if let Some(rest) = self.rest.strip_prefix(':') {
+            self.rest = rest;
+            self.fields.zone_minutes = self.integer(field, 2, false)?;
+        }
+        Ok(())
     }
 
     /// The place of the first name that the text goes on with.
@@ -347,7 +369,7 @@ impl Fields {
             return Err(SqlError::new("22009", format!("time zone displacement out of range: \"{text}\"")));
         }
         let east = self.zone_sign * (self.zone_hours * 60 + self.zone_minutes) * 60;
-        Ok((self.zone_sign != 0).then(|| TimeZone::fixed(east as i32)))
+        Ok((self.zone_sign != 0).then(|| TimeZone::fixed(east as i32)).or(self.named_zone))
     }
 
     /// The astronomical year, if one was given.

@@ -5,6 +5,7 @@ use sql_types::numeric::numeric_typmod;
 use sql_types::{Datum, Numeric};
 
 use super::number::{Item, Shape};
+use super::roman;
 
 /// NULL for an empty template.
 pub fn read(text: &str, template: &str) -> Result<Datum, SqlError> {
@@ -12,9 +13,11 @@ pub fn read(text: &str, template: &str) -> Result<Datum, SqlError> {
     if template.is_empty() {
         return Ok(Datum::Null);
     }
-    if shape.is_roman || shape.is_scientific {
-        let pattern = if shape.is_roman { "RN" } else { "EEEE" };
-        return Err(SqlError::new("0A000", format!("\"{pattern}\" not supported for input")));
+    if shape.is_scientific {
+        return Err(SqlError::new("0A000", "\"EEEE\" not supported for input"));
+    }
+    if shape.is_roman && !text.is_empty() {
+        return read_roman(text);
     }
     let mut reader = Reader { shape: &shape, rest: text, sign: None, digits: String::new(), fraction: None };
     for item in &shape.items {
@@ -43,6 +46,26 @@ pub fn read(text: &str, template: &str) -> Result<Datum, SqlError> {
         return Ok(Datum::Numeric(value));
     }
     value.multiply(&Numeric::from(10).power(&Numeric::from(-(shape.shifted as i64)))?).map(Datum::Numeric)
+}
+
+/// Reads the Roman numeral at the start of a text. Only the form that `to_char` writes is valid.
+fn read_roman(text: &str) -> Result<Datum, SqlError> {
+    const LETTERS_MAX: usize = 15;
+    let letters = text.trim_ascii_start().chars().map(|c| c.to_ascii_uppercase());
+    let numeral = String::from_iter(letters.take_while(|c| "IVXLCDM".contains(*c)).take(LETTERS_MAX));
+
+    let (mut rest, mut value) = (numeral.as_str(), 0);
+    for unit in [1000, 100, 10, 1] {
+        // Of two numerals that start alike, the longer one has the larger value.
+        let mut parts = (1..=9).rev().map(|digit| digit * unit).filter(|part| *part < 4000);
+        if let Some((part, after)) = parts.find_map(|part| Some((part, rest.strip_prefix(&roman(part))?))) {
+            (rest, value) = (after, value + part);
+        }
+    }
+    if value == 0 || !rest.is_empty() {
+        return Err(SqlError::new("22P02", "invalid Roman numeral"));
+    }
+    Ok(Datum::Numeric(Numeric::from(value as i64)))
 }
 
 struct Reader<'a> {

@@ -29,7 +29,7 @@ pub fn write(value: &Datum, template: &str, zone: &TimeZone) -> Result<Datum, Sq
         Datum::TimestampTz(at) if !is_infinite(at) => {
             Parts::of_local(utc_to_local(at, zone), (zone.offset_at_utc(at), zone.abbreviation_at_utc(at)))
         }
-        Datum::Interval(interval) => Parts::of_interval(interval),
+        Datum::Interval(interval) if interval.is_finite() => Parts::of_interval(interval),
         _ => return Ok(Datum::Null),
     };
     let mut out = String::new();

@@ -268,6 +268,12 @@ pub fn call_of(name: Ident, args: Vec<Expr>) -> Expr {
     Expr::Function(function(vec![name].into(), FunctionArguments::List(args)))
 }
 
+/// `pg_catalog.name(args…)`.
+pub(super) fn catalog_call(name: &str, args: Vec<Expr>) -> Expr {
+    let args = argument_list(args.into_iter().map(positional).collect());
+    Expr::Function(function(vec![Ident::new("pg_catalog"), Ident::new(name)].into(), FunctionArguments::List(args)))
+}
+
 /// An argument without a name.
 pub fn positional(value: Expr) -> FunctionArg {
     FunctionArg::Unnamed(match value {

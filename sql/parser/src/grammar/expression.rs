@@ -8,7 +8,7 @@
 use sql_error::SqlError;
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator, Value};
 
-use super::call::call_of;
+use super::call::{call_of, catalog_call};
 use super::{Grammar, Result};
 use crate::annotations::BETWEEN_SYMMETRIC;
 use crate::lexer::{END, is_operator};
@@ -99,7 +99,7 @@ impl Grammar<'_, '_> {
             ("between" | "in" | "like" | "ilike", _)
             | ("similar", "to")
             | ("not", "between" | "in" | "like" | "ilike" | "similar") => Precedence::Pattern,
-            ("at", "time") => Precedence::AtTimeZone,
+            ("at", "time" | "local") => Precedence::AtTimeZone,
             ("collate", _) => Precedence::Collate,
             _ => return None,
         };
@@ -153,6 +153,10 @@ impl Grammar<'_, '_> {
             Precedence::And => self.chain(*left, "and", BinaryOperator::And, precedence),
             Precedence::Is => self.test(left, place),
             Precedence::Pattern => self.pattern(left),
+            Precedence::AtTimeZone if self.peek_nth(1) == "local" => {
+                self.expect("at local")?;
+                Ok(catalog_call("timezone", vec![*left]))
+            }
             Precedence::AtTimeZone => {
                 self.expect("at time zone")?;
                 Ok(Expr::AtTimeZone { timestamp: left, time_zone: self.right_operand(precedence, place)? })

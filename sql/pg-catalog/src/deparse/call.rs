@@ -1,7 +1,8 @@
 //! Prints a function's name and argument list, in the SQL standard's notation where it was written so.
 
 use sql_catalog::definition::{Call, CallSyntax, Callee, Constant, Node, NodeKind};
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, Precedence};
+use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{PG_CATALOG_OID, RoutineDescriptor};
 use sql_context::names::quote_identifier;
 use sql_types::PgType;
@@ -73,7 +74,11 @@ fn overload_qualifier(scope: Scope<'_>, name: &str, node: &Node) -> Option<Strin
 
 fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
     let context = scope.context;
-    let is_hidden = |name: &str| !sql_functions::is_aggregate(name) && context.may_hide_built_in(name, node.args.len());
+    let given = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.base));
+    let is_hidden = |name: &str| {
+        let is_older_aggregate = sql_functions::is_aggregate(name) && VERSION_5.has_call(name, &given);
+        !is_older_aggregate && context.may_hide_built_in(name, &given)
+    };
     match &call.callee {
         Callee::BuiltIn(name) if is_keyword(call) => name.to_uppercase(),
         Callee::BuiltIn(name) if let Some(schema) = overload_qualifier(scope, name, node) => format!("{schema}.{name}"),
@@ -104,6 +109,9 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
 fn matches_built_in(scope: Scope<'_>, routine: &RoutineDescriptor, node: &Node) -> bool {
     let name = &*routine.name;
     let given = Vec::from_iter(node.args.iter().map(|arg| scope.tree[*arg].ty.base));
+    if !VERSION_5.has_call(name, &given) && sql_functions::exists(name) {
+        return scope.context.precedence(routine, &given, None) == Precedence::Later;
+    }
     sql_functions::AggregateFunction::resolve(name, &Vec::from_iter(given.iter().map(|ty| (*ty).into()))).is_ok()
         || (sql_functions::is_aggregate(name) && routine.aggregate.is_none())
         || choose(name, &given).is_some_and(|overload| {

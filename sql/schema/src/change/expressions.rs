@@ -32,7 +32,9 @@ const READ_SETTINGS: &[&str] = &[
     "array_to_string",
     "concat",
     "concat_ws",
+    "date_add",
     "date_part",
+    "date_subtract",
     "date_trunc",
     "extract",
     "format",
@@ -71,10 +73,13 @@ const READ_START_TIME: &[&str] = &[
 const GENERATORS: &[&str] = &[
     "gen_random_bytes",
     "gen_random_uuid",
+    "gen_salt",
     "unique_rowid",
     "uuid_generate_v1",
     "uuid_generate_v1mc",
     "uuid_generate_v4",
+    "uuidv4",
+    "uuidv7",
 ];
 
 /// The dependencies of the expressions that a plan evaluates.
@@ -261,7 +266,9 @@ impl Analysis<'_> {
             Volatility::Stable => {
                 READ_SETTINGS.contains(&name) || (usage == Usage::Value && READ_START_TIME.contains(&name))
             }
-            Volatility::Volatile if name == "random" => !self.context.session.activity.seeded_random.is_seeded(),
+            Volatility::Volatile if matches!(name, "random" | "random_normal") => {
+                !self.context.session.activity.seeded_random.is_seeded()
+            }
             Volatility::Volatile => GENERATORS.contains(&name),
             Volatility::Effects => false,
         }

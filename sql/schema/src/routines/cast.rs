@@ -150,7 +150,9 @@ fn is_built_in(source: PgType, target: PgType) -> bool {
         && !matches!(source, Bool | Cidr | Citext | Inet | QChar | Xml)
         && !matches!(target, Citext | QChar | Regclass | Xml);
     let has_user_type = source.user_oid().or(target.user_oid()).is_some();
-    !(is_through_text || has_user_type || source.is_array()) && cast_context(source, target).is_some()
+    // Programs for PostgreSQL 15 define their own casts between integers and bytea.
+    let is_newer = [(source, target), (target, source)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea);
+    !(is_through_text || has_user_type || is_newer || source.is_array()) && cast_context(source, target).is_some()
 }
 
 fn base_type(ddl: &Ddl<'_>, declared: PgType) -> PgType {

@@ -268,7 +268,10 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
 
 fn is_built_in_routine(class: ObjectClass, name: &str, inputs: &[PgType]) -> bool {
     match class {
-        ObjectClass::Aggregate => FunctionEntry::built_in(name).iter().any(|function| function.inputs == inputs),
+        // Programs for PostgreSQL 15 drop their own `any_value` if it exists.
+        ObjectClass::Aggregate => FunctionEntry::built_in(name)
+            .iter()
+            .any(|function| function.inputs == inputs && !sql_catalog::pg_catalog::builtin::is_newer(function.id)),
         ObjectClass::Operator => operators().iter().any(|operator| {
             operator.symbol == name
                 && operator.sides.into_iter().filter(|side| *side != 0).eq(inputs.iter().map(|ty| ty.oid()))

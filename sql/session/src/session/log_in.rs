@@ -59,6 +59,11 @@ impl Session {
         state.started_micros = started_micros;
     }
 
+    /// Records how the client has authenticated, for `system_user`.
+    pub fn set_system_user(&self, identity: Option<String>) {
+        self.activity.state.lock().system_user = identity;
+    }
+
     /// Records how the connection is encrypted, for `pg_stat_ssl`.
     pub fn set_tls(&self, tls: Option<TlsDetails>) {
         self.activity.state.lock().tls = tls.map(Box::new);

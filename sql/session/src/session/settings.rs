@@ -92,6 +92,7 @@ impl Settings {
             asked_settings: AskedSettings::default(),
             random: shared.random.fork(&format!("session {}", activity.backend_pid)),
             row_ids: shared.row_ids.clone(),
+            uuid_clock: shared.uuid_clock.clone(),
             follower_read_delay: shared.database.follower_read_delay(),
             gateway_region: shared.region.clone(),
         };

@@ -279,7 +279,7 @@ impl Fields {
     fn take_word(&mut self, word: &str) -> Result<(), Refusal> {
         match word {
             "epoch" => set(&mut self.special, Special::Epoch),
-            "infinity" => set(&mut self.special, Special::Infinity),
+            "infinity" | "+infinity" => set(&mut self.special, Special::Infinity),
             "-infinity" => set(&mut self.special, Special::NegativeInfinity),
             "now" => set(&mut self.special, Special::Now),
             "today" => set(&mut self.special, Special::Day(0)),

@@ -15,6 +15,10 @@ impl fmt::Display for Interval {
 impl Interval {
     /// Its text.
     pub fn in_style(self, style: IntervalStyle) -> String {
+        if !self.is_finite() {
+            return if self.months > 0 { "infinity" } else { "-infinity" }.to_owned();
+        }
+
         let (months, micros) = (i64::from(self.months), self.micros);
         let fields = Fields {
             years: months / 12,

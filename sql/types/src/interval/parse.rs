@@ -21,6 +21,11 @@ enum Refusal {
 /// # Errors
 /// 22007 for what is none, 22015 or 22008 for one that is too long.
 pub fn parse(text: &str, typmod: i32, style: IntervalStyle) -> Result<Interval, SqlError> {
+    let word = text.trim_ascii();
+    if word.strip_prefix(['+', '-']).unwrap_or(word).trim_ascii_start().eq_ignore_ascii_case("infinity") {
+        return Ok(Interval::infinite(!word.starts_with('-')));
+    }
+
     let (qualifier, mut sum) = (Qualifier::of_typmod(typmod), Sum::default());
     let read = match text.strip_prefix('P') {
         Some(iso) => sum.read_iso(iso),

@@ -84,6 +84,7 @@ impl Qualifier {
     pub fn apply(self, value: Interval) -> Result<Interval, SqlError> {
         let Interval { months, days, micros } = value;
         Ok(match (self.last(), self.digits()) {
+            _ if !value.is_finite() => value,
             (Unit::Year, _) => Interval::new(months - months % 12, 0, 0),
             (Unit::Month, _) => Interval::new(months, 0, 0),
             (Unit::Day, _) => Interval::new(months, days, 0),

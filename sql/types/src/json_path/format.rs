@@ -101,7 +101,9 @@ fn step(of: &Step) -> String {
         Step::Descendants(first, last) if first == last => format!(".**{{{}}}", level(*first)),
         Step::Descendants(first, last) => format!(".**{{{} to {}}}", level(*first), level(*last)),
         Step::Filter(condition) => format!("?({})", predicate(condition).0),
-        Step::Method(name) => format!(".{name}()"),
+        Step::Method(name, arguments) => {
+            format!(".{name}({})", Vec::from_iter(arguments.iter().map(i64::to_string)).join(","))
+        }
         Step::DateTime(template) => format!(".datetime({})", template.as_deref().map(quoted).unwrap_or_default()),
     }
 }

@@ -30,7 +30,9 @@ impl<'a> Builder<'a> {
         let user_aggregate = self.recording.routines.find(syntax).copied().map(Callee::Routine);
         let is_aggregate =
             user_aggregate.is_some() || sql_functions::is_aggregate(&name) || !syntax.within_group.is_empty();
-        if syntax.over.is_none() && !is_aggregate {
+        // Only plain calls are recorded under their first argument.
+        let is_plain = list.args.first().is_some_and(|first| self.recording.value(first).is_ok());
+        if syntax.over.is_none() && (is_plain || !is_aggregate) {
             return self.plain_call(&syntax.name, &list.args).map(|(call, _)| call);
         }
 

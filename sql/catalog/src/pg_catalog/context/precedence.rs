@@ -9,6 +9,7 @@ use super::Context;
 use crate::pg_catalog::builtin::operators;
 use crate::pg_catalog::function_entry::FunctionEntry;
 use crate::pg_catalog::layout;
+use crate::released_names::VERSION_5;
 use crate::{Catalog, Extension, PG_CATALOG_OID, RoutineDescriptor};
 
 /// Built-in functions that PostgreSQL lacks, so its applications may use their names.
@@ -27,16 +28,21 @@ pub enum Precedence {
 }
 
 impl Context {
-    /// The rank of a function in a call with this many arguments.
-    pub fn precedence(&self, routine: &RoutineDescriptor, arguments: usize) -> Precedence {
+    /// The rank of a function in a call with arguments of these types, which may be in the body of a routine.
+    pub fn precedence(&self, routine: &RoutineDescriptor, given: &[PgType], body: Option<u32>) -> Precedence {
         let extension = Extension::of_function(&routine.name).filter(|_| !Extension::is_always_there(&routine.name));
         // An upgrade does not install such an extension, so it cannot change the meaning of a name.
         let is_optional = extension.is_some_and(|extension| extension.needs_version_5);
-        if OVERRIDABLE.contains(&routine.name.as_str()) || (!is_optional && routine.predates_built_in(arguments)) {
+        let is_added = extension.is_none() && !VERSION_5.has_call(&routine.name, given);
+        let overrides = match is_added {
+            true => self.catalog.name_rules(&self.session).within(body).prefers_users_functions(),
+            false => !is_optional && routine.predates_built_in(given.len()),
+        };
+        if overrides || OVERRIDABLE.contains(&routine.name.as_str()) {
             return Precedence::Overrides;
         }
         // Version 4 ignored the order of the path, so a wrapper from then may call the built-in one by its own name.
-        if routine.named_at_version.is_none() && !is_optional {
+        if routine.named_at_version.is_none() && !is_optional && !is_added {
             return Precedence::Later;
         }
 
@@ -66,11 +72,13 @@ impl Context {
     }
 
     /// Whether a call of a built-in or extension's function needs its schema, because a user's function may take it.
-    pub fn may_hide_built_in(&self, name: &str, arguments: usize) -> bool {
-        self.catalog.has_routine_named(name)
-            && self
-                .routines()
-                .any(|routine| routine.name == name && self.precedence(routine, arguments) != Precedence::Later)
+    /// That is so under any `postgresql_version`, since the text may be read under another.
+    pub fn may_hide_built_in(&self, name: &str, given: &[PgType]) -> bool {
+        let hides = |routine: &RoutineDescriptor| {
+            (Extension::of_function(name).is_none() && !VERSION_5.has_call(name, given))
+                || self.precedence(routine, given, None) != Precedence::Later
+        };
+        self.catalog.has_routine_named(name) && self.routines().any(|routine| routine.name == name && hides(routine))
     }
 
     /// The schemas to search for a relation of this name.

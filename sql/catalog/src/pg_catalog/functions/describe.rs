@@ -32,6 +32,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     printing("pg_get_viewdef", (1, 2), PrintFunction::View),
     printing("pg_get_ruledef", (1, 2), PrintFunction::Rule),
     printing("pg_describe_object", (3, 3), PrintFunction::Object),
+    Definition { result: PgType::Bool, ..printing("pg_input_is_valid", (2, 2), PrintFunction::InputIsValid) },
+    Definition { result: PgType::Record, ..printing("pg_input_error_info", (2, 2), PrintFunction::InputError) },
+    Definition { result: PgType::Int4, ..printing("to_regtypemod", (1, 1), PrintFunction::TypeModifier) },
     strict("pg_index_column_has_property", PgType::Bool, (3, 3), index_column_has_property),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))

@@ -22,7 +22,7 @@ pub(super) fn warn(ddl: &mut Ddl<'_>, routine: &RoutineDescriptor) {
     // A script written for version 4 may create a function that has since been built in.
     let message = if is_duplicate
         && is_new_built_in(name, inputs.len())
-        && context.precedence(routine, inputs.len()) == Precedence::Later
+        && context.precedence(routine, &inputs, None) == Precedence::Later
     {
         format!("function \"{name}\" is hidden by a built-in function with the same argument types")
     } else if !is_duplicate && !routine.is_procedure && !others.may_take_call(routine.id, inputs) {
