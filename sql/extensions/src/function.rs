@@ -141,6 +141,16 @@ pub(crate) fn text(argument: &Datum) -> &str {
     argument.as_str().unwrap_or_else(|| argument.encoded_text())
 }
 
+/// An argument of type bytea or text.
+pub(crate) fn bytes(argument: &Datum) -> &[u8] {
+    if let Datum::Bytea(bytes) = argument { bytes } else { text(argument).as_bytes() }
+}
+
+/// 39000, which PostgreSQL's extensions raise for the failures of their libraries.
+pub(crate) fn external_error(message: impl Into<String>) -> SqlError {
+    SqlError::new("39000", message)
+}
+
 pub(crate) fn integer(argument: &Datum) -> i64 {
     argument.as_i64().unwrap_or(0)
 }

@@ -1,97 +1,86 @@
-//! pgcrypto: hashes, HMAC and random bytes. The functions that need a cipher are refused by name.
+//! pgcrypto: hashes, password hashes, ciphers and OpenPGP messages.
+//!
+//! The block ciphers and hash functions come from libraries. The loops around them are here, so that a call with a high
+//! cost passes checkpoints and can be cancelled.
 
-use hmac::digest::block_api::BlockSizeUser;
-use hmac::{KeyInit, Mac, SimpleHmac};
-use md5::Md5;
-use ring::rand::{SecureRandom, SystemRandom};
-use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
-use sql_error::{SqlError, code};
+mod armor;
+mod cipher;
+mod crypt;
+mod des_crypt;
+mod hash;
+mod pgp;
+mod random;
+mod raw_cipher;
+
 use sql_types::Datum;
-use sql_types::PgType::{Bytea, Int4, Text};
+use sql_types::PgType::{Bytea, Int4, Record, Text, TextArray};
 
-use crate::function::{Result, function, text};
+use crate::function::{Result, bytes, function, integer};
 use crate::{Call, Extension, Function};
 
 pub(crate) const EXTENSION: Extension = Extension {
     needs_version_5: false,
-    other_functions: "gen_random_uuid crypt gen_salt encrypt decrypt encrypt_iv decrypt_iv armor dearmor \
-        pgp_sym_encrypt pgp_sym_decrypt pgp_sym_encrypt_bytea pgp_sym_decrypt_bytea pgp_pub_encrypt pgp_pub_decrypt \
-        pgp_pub_encrypt_bytea pgp_pub_decrypt_bytea pgp_key_id pgp_armor_headers",
-    function_groups: &[FUNCTIONS],
+    other_functions: "gen_random_uuid",
+    function_groups: &[FUNCTIONS, MESSAGES],
     first_oid: 15_700,
     ..Extension::new("pgcrypto", "1.3", "cryptographic functions")
 };
 
 const FUNCTIONS: &[Function] = &[
-    function("digest", &[Text, Text], Bytea, hash),
-    function("digest", &[Bytea, Text], Bytea, hash),
-    function("hmac", &[Text, Text, Text], Bytea, keyed_hash),
-    function("hmac", &[Bytea, Bytea, Text], Bytea, keyed_hash),
+    function("digest", &[Text, Text], Bytea, digest),
+    function("digest", &[Bytea, Text], Bytea, digest),
+    function("hmac", &[Text, Text, Text], Bytea, hmac),
+    function("hmac", &[Bytea, Bytea, Text], Bytea, hmac),
     function("gen_random_bytes", &[Int4], Bytea, random_bytes).volatile(),
+    function("crypt", &[Text, Text], Text, crypt::crypt),
+    function("gen_salt", &[Text], Text, crypt::new_salt).volatile(),
+    function("gen_salt", &[Text, Int4], Text, crypt::new_salt).volatile(),
+    function("encrypt", &[Bytea, Bytea, Text], Bytea, raw_cipher::encrypt),
+    function("decrypt", &[Bytea, Bytea, Text], Bytea, raw_cipher::decrypt),
+    function("encrypt_iv", &[Bytea, Bytea, Bytea, Text], Bytea, raw_cipher::encrypt),
+    function("decrypt_iv", &[Bytea, Bytea, Bytea, Text], Bytea, raw_cipher::decrypt),
 ];
 
-/// A hash function and its HMAC.
-struct Algorithm {
-    digest: fn(data: &[u8]) -> Vec<u8>,
-    hmac: fn(data: &[u8], key: &[u8]) -> Vec<u8>,
-}
-
-impl Algorithm {
-    const SHA1: Algorithm = Algorithm {
-        digest: |data| ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, data).as_ref().to_vec(),
-        hmac: |data, key| {
-            let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key);
-            ring::hmac::sign(&key, data).as_ref().to_vec()
-        },
-    };
-
-    fn of<D: Digest + BlockSizeUser>() -> Algorithm {
-        Algorithm {
-            digest: |data| D::digest(data).to_vec(),
-            hmac: |data, key| {
-                let mut mac = <SimpleHmac<D> as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length");
-                Mac::update(&mut mac, data);
-                Mac::finalize(mac).into_bytes().to_vec()
-            },
-        }
-    }
-}
+const MESSAGES: &[Function] = &[
+    function("pgp_sym_encrypt", &[Text, Text], Bytea, pgp::encrypt_with_password).volatile(),
+    function("pgp_sym_encrypt", &[Text, Text, Text], Bytea, pgp::encrypt_with_password).volatile(),
+    function("pgp_sym_encrypt_bytea", &[Bytea, Text], Bytea, pgp::encrypt_with_password).volatile(),
+    function("pgp_sym_encrypt_bytea", &[Bytea, Text, Text], Bytea, pgp::encrypt_with_password).volatile(),
+    function("pgp_sym_decrypt", &[Bytea, Text], Text, pgp::decrypt_with_password),
+    function("pgp_sym_decrypt", &[Bytea, Text, Text], Text, pgp::decrypt_with_password),
+    function("pgp_sym_decrypt_bytea", &[Bytea, Text], Bytea, pgp::decrypt_with_password),
+    function("pgp_sym_decrypt_bytea", &[Bytea, Text, Text], Bytea, pgp::decrypt_with_password),
+    function("pgp_pub_encrypt", &[Text, Bytea], Bytea, pgp::encrypt_with_key).volatile(),
+    function("pgp_pub_encrypt", &[Text, Bytea, Text], Bytea, pgp::encrypt_with_key).volatile(),
+    function("pgp_pub_encrypt_bytea", &[Bytea, Bytea], Bytea, pgp::encrypt_with_key).volatile(),
+    function("pgp_pub_encrypt_bytea", &[Bytea, Bytea, Text], Bytea, pgp::encrypt_with_key).volatile(),
+    function("pgp_pub_decrypt", &[Bytea, Bytea], Text, pgp::decrypt_with_key),
+    function("pgp_pub_decrypt", &[Bytea, Bytea, Text], Text, pgp::decrypt_with_key),
+    function("pgp_pub_decrypt", &[Bytea, Bytea, Text, Text], Text, pgp::decrypt_with_key),
+    function("pgp_pub_decrypt_bytea", &[Bytea, Bytea], Bytea, pgp::decrypt_with_key),
+    function("pgp_pub_decrypt_bytea", &[Bytea, Bytea, Text], Bytea, pgp::decrypt_with_key),
+    function("pgp_pub_decrypt_bytea", &[Bytea, Bytea, Text, Text], Bytea, pgp::decrypt_with_key),
+    function("pgp_key_id", &[Bytea], Text, pgp::key_id),
+    function("armor", &[Bytea], Text, armor::armor),
+    function("armor", &[Bytea, TextArray, TextArray], Text, armor::armor),
+    function("dearmor", &[Text], Bytea, armor::dearmor),
+    Function { columns: armor::HEADER, ..function("pgp_armor_headers", &[Text], Record, armor::headers).set() },
+];
 
 /// The most bytes that `gen_random_bytes` gives, as in PostgreSQL.
 const RANDOM_BYTES_MAX: i64 = 1024;
 
-fn bytes(value: &Datum) -> &[u8] {
-    if let Datum::Bytea(bytes) = value { bytes } else { text(value).as_bytes() }
+fn digest(_: &Call<'_>, a: &[Datum]) -> Result {
+    Ok(Datum::Bytea(hash::Hash::named(&a[1])?.of([bytes(&a[0])])))
 }
 
-fn algorithm(name: &Datum) -> Result<Algorithm> {
-    Ok(match &*text(name).to_ascii_lowercase() {
-        "md5" => Algorithm::of::<Md5>(),
-        "sha1" => Algorithm::SHA1,
-        "sha224" => Algorithm::of::<Sha224>(),
-        "sha256" => Algorithm::of::<Sha256>(),
-        "sha384" => Algorithm::of::<Sha384>(),
-        "sha512" => Algorithm::of::<Sha512>(),
-        other => {
-            return Err(SqlError::new(
-                code::INVALID_PARAMETER_VALUE,
-                format!("Cannot use \"{other}\": No such hash algorithm"),
-            ));
-        }
-    })
-}
-
-fn hash(_: &Call<'_>, a: &[Datum]) -> Result {
-    Ok(Datum::Bytea((algorithm(&a[1])?.digest)(bytes(&a[0]))))
-}
-
-fn keyed_hash(_: &Call<'_>, a: &[Datum]) -> Result {
-    Ok(Datum::Bytea((algorithm(&a[2])?.hmac)(bytes(&a[0]), bytes(&a[1]))))
+fn hmac(_: &Call<'_>, a: &[Datum]) -> Result {
+    Ok(Datum::Bytea(hash::Hash::named(&a[2])?.hmac(bytes(&a[0]), bytes(&a[1]))))
 }
 
 fn random_bytes(_: &Call<'_>, a: &[Datum]) -> Result {
-    let length = a[0].as_i64().filter(|length| (1..=RANDOM_BYTES_MAX).contains(length));
-    let mut random = vec![0; length.ok_or_else(|| SqlError::new("39000", "Length not in range"))? as usize];
-    SystemRandom::new().fill(&mut random).map_err(|_| SqlError::internal("could not generate a random number"))?;
-    Ok(Datum::Bytea(random))
+    match integer(&a[0]) {
+        length @ 1..=RANDOM_BYTES_MAX => random::secret_bytes(length as usize).map(Datum::Bytea),
+        _ => Err(crate::function::external_error("Length not in range")),
+    }
 }

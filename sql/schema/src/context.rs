@@ -185,6 +185,7 @@ fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
             let is_built_in = sql_bind::is_built_in(name) || sql_functions::is_aggregate(name);
             has_new_names || (is_built_in && !VERSION_5.has_call(name, &given))
         }
+        NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => !VERSION_5.has_call(name, &given),
         NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
         NodeKind::Cast => given.iter().any(|from| {
             [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)
