@@ -16,6 +16,7 @@ pub mod layout;
 pub mod row_builder;
 mod settings;
 mod statistics_function;
+mod view_function;
 
 pub use crate::operator_class::{OperatorClass, input_type};
 pub use acl_item::{acl_item_in, acl_text};
@@ -28,3 +29,4 @@ pub use functions::{Definition, PrintFunction, existing_relation, functions, oid
 pub use layout::{SystemColumn, SystemTable, stored_table, table, table_by_oid, table_in, tables};
 pub use settings::pg_settings;
 pub use statistics_function::StatisticsFunction;
+pub use view_function::ViewFunction;

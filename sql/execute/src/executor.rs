@@ -59,6 +59,7 @@ mod sum;
 mod system_scan;
 mod user_aggregate;
 mod vectorized;
+mod view_functions;
 mod window;
 
 pub(crate) use check::CheckRows;
@@ -151,6 +152,8 @@ pub struct Execution<'p> {
     sequence_row: Option<(u32, sql_bind::tree::Effect, sql_catalog::sequence_counter::SequenceState)>,
     /// The cumulative statistics, once a function has read them.
     object_counts: Option<Box<sql_pg_catalog::ObjectCounts>>,
+    /// The results of each function that has read a system view.
+    view_results: view_functions::ViewResults,
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
@@ -193,6 +196,7 @@ impl<'p> Execution<'p> {
             check: None,
             sequence_row: None,
             object_counts: None,
+            view_results: Default::default(),
             assignment: None,
             flow_failures: BTreeMap::new(),
             statistics: running.profile.clone().map(|profile| Recorder::new(profile, plan.id)),

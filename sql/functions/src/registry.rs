@@ -74,6 +74,7 @@ pub(super) enum Implementation {
     Value(Body),
     Rows(Body<Rows>),
     Catalog(&'static pg_catalog::Definition),
+    View(&'static pg_catalog::ViewFunction),
 }
 
 /// What a function takes in one place.
@@ -193,6 +194,12 @@ impl Registry {
                 let overload = self.add(function.name, args, result, body);
                 overload.stable().is_strict = !function.takes_null;
             }
+        }
+
+        for function in pg_catalog::ViewFunction::all() {
+            let args = Vec::from_iter(function.key.map(|key| Arg::Is(function.view.columns[key].ty)));
+            let result = if let [(_, only)] = function.columns[..] { Ret::Is(only) } else { Ret::Columns(&function.columns) };
+            self.add(function.name, args, result, Implementation::View(function)).stable();
         }
     }
 
@@ -360,11 +367,17 @@ impl Resolved {
     /// Whether it gives any number of values, by [`Resolved::rows`].
     pub fn returns_set(&self) -> bool {
         matches!(self.overload.implementation, Implementation::Rows(_))
+            || self.reads_view().is_some_and(|function| function.returns_set)
     }
 
     /// The definition that it prints, if it is a function such as `pg_get_viewdef`. Only the executor can call those.
     pub fn prints(&self) -> Option<pg_catalog::PrintFunction> {
         if let Implementation::Catalog(function) = self.overload.implementation { function.prints() } else { None }
+    }
+
+    /// How it reads a system view, if it does. Only the executor can call those too.
+    pub fn reads_view(&self) -> Option<&'static pg_catalog::ViewFunction> {
+        if let Implementation::View(function) = self.overload.implementation { Some(function) } else { None }
     }
 
     /// What its one value is called in FROM, if that is not as the function is.
@@ -381,6 +394,7 @@ impl Resolved {
             (None, _) => Ok(Datum::Null),
             (Some(call), Implementation::Value(body)) => body(&call, arguments),
             (_, Implementation::Catalog(function)) => function.call(&context.to_owned(), arguments),
+            (_, Implementation::View(_)) => Err(SqlError::unsupported(format!("{} in this context", self.name))),
             (_, Implementation::Rows(_)) => Err(SqlError::internal("a set is taken for a value")),
         }
     }

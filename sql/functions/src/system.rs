@@ -13,6 +13,7 @@ use super::registry::{Arg, Call, Registry, Ret, fields_of, text};
 
 const OPTION: &[(&str, PgType)] = &[("option_name", Text), ("option_value", Text)];
 const EXTENSION: &[(&str, PgType)] = &[("name", Name), ("default_version", Text), ("comment", Text)];
+const UPDATE_PATH: &[(&str, PgType)] = &[("source", Text), ("target", Text), ("path", Text)];
 const GRANT: &[(&str, PgType)] =
     &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
 static SETTING: LazyLock<Vec<(&str, PgType)>> =
@@ -28,7 +29,7 @@ fn name(value: &str) -> Result<Datum, SqlError> {
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("version", &[], Text, |call, _| name(&call.context.session.settings.postgres_version().banner())).stable();
-    for function in ["current_user", "user", "current_role"] {
+    for function in ["current_user", "user", "current_role", "getpgusername"] {
         r.strict(function, &[], Name, |call, _| name(&call.context.session.user().name)).stable();
     }
     r.strict("session_user", &[], Name, |call, _| name(&call.context.session.users.session.name)).stable();
@@ -142,6 +143,15 @@ fn monitoring(r: &mut Registry) {
 fn server(r: &mut Registry) {
     r.strict("pg_postmaster_start_time", &[], PgType::TimestampTz, |call, _| {
         Ok(Datum::TimestampTz(call.context.session.activity.node_started_micros()))
+    })
+    .stable();
+    // Every extension has one version.
+    r.set("pg_extension_update_paths", &[Arg::Is(Name)], Ret::Columns(UPDATE_PATH), |_, a| {
+        if text(&a[0]) != "plpgsql" && sql_catalog::Extension::named(text(&a[0])).is_none() {
+            let message = format!("extension \"{}\" is not available", text(&a[0]));
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(Box::new(std::iter::empty()))
     })
     .stable();
     r.strict("current_query", &[], Text, |call, _| {

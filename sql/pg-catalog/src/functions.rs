@@ -1,6 +1,8 @@
 //! The catalog functions that print definitions: `pg_get_expr`, `pg_get_viewdef` and the like.
 
+mod identity;
 mod input;
+mod lookup;
 mod object;
 
 use sql_catalog::TableDescriptor;
@@ -34,6 +36,10 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
 
     Ok(optional(match function {
         PrintFunction::Object => return object::describe(context, arguments),
+        PrintFunction::Identity => return row(function, identity::identify(context, arguments)?.into_identity_row()),
+        PrintFunction::Address => return row(function, identity::identify(context, arguments)?.into_address_row()),
+        PrintFunction::Acl => return lookup::acl(context, arguments),
+        PrintFunction::ReplicaIdentity => return Ok(lookup::replica_identity_index(context, id)),
         PrintFunction::InputIsValid => return Ok(Datum::Bool(input::error(context, arguments)?.is_none())),
         PrintFunction::InputError => return row(function, input::error_fields(input::error(context, arguments)?)),
         PrintFunction::TypeModifier => return input::type_modifier(context, &arguments[0]),

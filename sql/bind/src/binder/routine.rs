@@ -97,8 +97,7 @@ impl Binder<'_> {
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
         let mut found = self.routines_of(&parts)?;
         if is_built_in && !found.is_empty() && !self.has_user_overloads(own) {
-            let context = self.context.to_owned();
-            let untyped = vec![PgType::Unknown; args.len()];
+            let (context, untyped) = (self.context.to_owned(), vec![PgType::Unknown; args.len()]);
             found.retain(|routine| context.precedence(routine, &untyped, self.routine_id()) == Precedence::Overrides);
         }
         if found.is_empty() && (is_built_in || Extension::of_function(own).is_none()) {

@@ -65,7 +65,15 @@ pub enum PrintFunction {
     Rule,
     /// `pg_describe_object`.
     Object,
-    /// `pg_input_is_valid`. Like the next two, it prints nothing, but needs the parser and the binder.
+    /// `pg_identify_object`.
+    Identity,
+    /// `pg_identify_object_as_address`.
+    Address,
+    /// `pg_get_acl`. Like the following ones, it prints nothing, but needs the rows of system tables or the binder.
+    Acl,
+    /// `pg_get_replica_identity_index`.
+    ReplicaIdentity,
+    /// `pg_input_is_valid`.
     InputIsValid,
     /// `pg_input_error_info`.
     InputError,
@@ -76,8 +84,10 @@ pub enum PrintFunction {
 impl PrintFunction {
     /// The fields of its result, if that is a row.
     pub fn columns(self) -> Option<&'static [(&'static str, PgType)]> {
-        use PgType::Text;
+        use PgType::{Text, TextArray};
         match self {
+            Self::Identity => Some(&[("type", Text), ("schema", Text), ("name", Text), ("identity", Text)]),
+            Self::Address => Some(&[("type", Text), ("object_names", TextArray), ("object_args", TextArray)]),
             Self::InputError => Some(&[("message", Text), ("detail", Text), ("hint", Text), ("sql_error_code", Text)]),
             _ => None,
         }
@@ -110,6 +120,9 @@ impl Definition {
             }
             ("brin_summarize_range" | "brin_desummarize_range", 1) => Some(PgType::Int8),
             ("pg_input_is_valid" | "pg_input_error_info" | "to_regtypemod", _) => Some(PgType::Text),
+            ("pg_index_has_property" | "pg_get_replica_identity_index", 0) => Some(PgType::Regclass),
+            ("pg_encoding_max_length", 0) => Some(PgType::Int4),
+            ("makeaclitem", 3) => Some(PgType::Bool),
             ("pg_size_pretty", 0) => Some(PgType::Numeric),
             _ => None,
         }

@@ -242,6 +242,9 @@ impl<'p> Execution<'p> {
                 Op::Effect(effect) => {
                     Box::pin(effect_of(&self.running.with_current_settings(), *effect, &values)).await
                 }
+                Op::Call(function) if let Some(function) = function.reads_view() => {
+                    Ok(Box::pin(self.read_view(function, &values)).await?.pop().unwrap_or_default())
+                }
                 Op::Call(function) if let Some(function) = function.prints() => {
                     sql_context::interrupt::check()?;
                     let context = self.running.with_current_settings().functions().to_owned();

@@ -48,6 +48,10 @@ pub(super) async fn functions<'p>(
     for (id, call) in calls {
         let mut rest = None;
         let rows: Rows = match &call.op {
+            Op::Call(function) if let Some(function) = function.reads_view() => {
+                let args = run.eval_all(&call.args).await?;
+                Box::new(Box::pin(run.read_view(function, &args)).await?.into_iter().map(Ok))
+            }
             Op::Call(function) if function.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
                 function.rows(run.running.with_current_settings().functions(), &args)?

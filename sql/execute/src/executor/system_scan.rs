@@ -44,6 +44,12 @@ pub(super) async fn open<'p>(
     Ok(Box::new(SystemScan { rows, at: 0, first, tests, tested, others }))
 }
 
+/// Copies of all rows of a table.
+pub(super) async fn all_rows(table: &SystemTable, run: &mut Execution<'_>) -> Result<Vec<Row>> {
+    let rows = build(table, &Selection::All, run).await?;
+    Ok((0..).map_while(|at| rows.get(at).map(<[Datum]>::to_vec)).collect())
+}
+
 /// A table's rows, if the node has them cached.
 pub(super) fn cached(table: &SystemTable, run: &Execution<'_>) -> Option<Arc<CachedRows>> {
     run.running.resources.system_rows.get(table, &run.running.with_current_settings().functions().to_owned())

@@ -40,7 +40,7 @@ impl Hash {
 
     /// The hash of the concatenation of these parts.
     pub fn of<'p>(self, parts: impl IntoIterator<Item = &'p [u8]>) -> Vec<u8> {
-        fn digest<'c, D: Digest>(chunks: &mut dyn Iterator<Item = &'c [u8]>) -> Vec<u8> {
+        fn digest<D: Digest>(chunks: &mut dyn Iterator<Item = &[u8]>) -> Vec<u8> {
             chunks.fold(D::new(), |state, chunk| state.chain_update(chunk)).finalize().to_vec()
         }
 

@@ -32,10 +32,19 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     printing("pg_get_viewdef", (1, 2), PrintFunction::View),
     printing("pg_get_ruledef", (1, 2), PrintFunction::Rule),
     printing("pg_describe_object", (3, 3), PrintFunction::Object),
+    Definition { result: PgType::Record, ..printing("pg_identify_object", (3, 3), PrintFunction::Identity) },
+    Definition { result: PgType::Record, ..printing("pg_identify_object_as_address", (3, 3), PrintFunction::Address) },
+    Definition { result: PgType::TextArray, ..printing("pg_get_acl", (3, 3), PrintFunction::Acl) },
+    Definition {
+        result: PgType::Regclass,
+        ..printing("pg_get_replica_identity_index", (1, 1), PrintFunction::ReplicaIdentity)
+    },
     Definition { result: PgType::Bool, ..printing("pg_input_is_valid", (2, 2), PrintFunction::InputIsValid) },
     Definition { result: PgType::Record, ..printing("pg_input_error_info", (2, 2), PrintFunction::InputError) },
     Definition { result: PgType::Int4, ..printing("to_regtypemod", (1, 1), PrintFunction::TypeModifier) },
     strict("pg_index_column_has_property", PgType::Bool, (3, 3), index_column_has_property),
+    strict("pg_index_has_property", PgType::Bool, (2, 2), index_has_property),
+    strict("pg_indexam_has_property", PgType::Bool, (2, 2), method_has_property),
     strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
         optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))
     }),
@@ -101,4 +110,31 @@ fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
         }
         _ => return Datum::Null,
     })
+}
+
+/// NULL for another relation or an unknown property. Like the next function, it answers as PostgreSQL's method of that
+/// name would.
+fn index_has_property(context: &Context, arguments: &[Datum]) -> Datum {
+    let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
+    let Some(Relation::Index(_, index)) = relation else { return Datum::Null };
+    Datum::Bool(match &*arguments[1].as_str().unwrap_or_default().to_ascii_lowercase() {
+        "clusterable" => matches!(index.method, IndexMethod::Btree | IndexMethod::Gist),
+        "index_scan" => !matches!(index.method, IndexMethod::Gin | IndexMethod::Brin | IndexMethod::Bloom),
+        "bitmap_scan" => true,
+        "backward_scan" => matches!(index.method, IndexMethod::Btree | IndexMethod::Hash),
+        _ => return Datum::Null,
+    })
+}
+
+fn method_has_property(_: &Context, arguments: &[Datum]) -> Datum {
+    let row = oid_argument(arguments, 0).and_then(|oid| crate::pg_catalog::builtin::row_of("pg_am", oid));
+    let Some(method) = row.and_then(|row| row[1].as_str()).filter(|name| *name != "heap") else { return Datum::Null };
+    let methods: &[&str] = match &*arguments[1].as_str().unwrap_or_default().to_ascii_lowercase() {
+        "can_order" | "can_unique" => &["btree"],
+        "can_multi_col" => &["btree", "gist", "gin", "brin"],
+        "can_exclude" => &["btree", "hash", "gist", "spgist"],
+        "can_include" => &["btree", "gist", "spgist"],
+        _ => return Datum::Null,
+    };
+    Datum::Bool(methods.contains(&method))
 }

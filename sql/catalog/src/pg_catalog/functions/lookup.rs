@@ -88,6 +88,17 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_char_to_encoding", PgType::Int4, (1, 1), |_, arguments| {
         Datum::Int4(arguments[0].as_str().and_then(Encoding::named).map_or(-1, Encoding::number))
     }),
+    strict("pg_encoding_max_length", PgType::Int4, (1, 1), |_, arguments| {
+        let name = arguments[0].as_i64().and_then(Encoding::numbered).map(Encoding::name);
+        name.map_or(Datum::Null, |name| {
+            Datum::Int4(match name {
+                "UTF8" | "EUC_TW" | "MULE_INTERNAL" | "GB18030" => 4,
+                "EUC_JP" | "EUC_CN" | "EUC_KR" | "EUC_JIS_2004" | "JOHAB" => 3,
+                "SJIS" | "BIG5" | "GBK" | "UHC" | "SHIFT_JIS_2004" => 2,
+                _ => 1,
+            })
+        })
+    }),
     strict("pg_client_encoding", PgType::Name, (0, 0), |context, _| {
         Datum::from(context.session.types.style.encoding.name())
     }),

@@ -49,6 +49,17 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let table = existing_relation(context, arguments)?.and_then(|oid| context.catalog.table(oid));
         Ok(Datum::Bool(table.is_some_and(|table| context.roles().is_subject_to_policies(table))))
     }),
+    fallible("makeaclitem", PgType::Text, (4, 4), |context, arguments| {
+        let mut wanted = Vec::new();
+        for (name, _) in names_in(&arguments[2]) {
+            wanted.push(Privileges::named(&name).ok_or_else(|| unrecognized(&name))?);
+        }
+        let star = if arguments[3] == Datum::Bool(true) { "*" } else { "" };
+        let all = wanted.into_iter().fold(Privileges::of_letters(""), |all, one| all | one);
+        let letters = String::from_iter(all.each().map(|(_, letter, _)| format!("{letter}{star}")));
+        let [grantee, grantor] = [0, 1].map(|position| oid_argument(arguments, position).unwrap_or(PUBLIC));
+        Ok(Datum::Text(acl_text(context, grantee, &letters, grantor)))
+    }),
     strict("acldefault", PgType::TextArray, (2, 2), |context, arguments| {
         let kind = arguments[0].as_str().unwrap_or_default();
         let found = DEFAULT_PRIVILEGES.iter().find(|(known, ..)| *known == kind).zip(oid_argument(arguments, 1));

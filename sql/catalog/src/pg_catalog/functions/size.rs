@@ -3,10 +3,12 @@
 use sql_types::numeric::BigInt;
 use sql_types::{Datum, Numeric, PgType};
 
-use super::{Definition, relation_argument, strict};
+use super::{Definition, oid_argument, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
 use crate::{Command, WritePath};
+
+const DEFAULT_TABLESPACE_OID: u32 = 1663;
 
 /// The events that a relation may take, as `pg_relation_is_updatable` numbers them.
 const EVENTS: [(Command, i32); 3] = [(Command::Update, 1 << 2), (Command::Insert, 1 << 3), (Command::Delete, 1 << 4)];
@@ -20,13 +22,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         };
         bytes.map_or(Datum::Null, |bytes| Datum::Text(pretty(&bytes)))
     }),
-    strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| {
-        let has_storage = |id: &u32| match context.relation(*id) {
-            Some(Relation::Table(table)) => table.kind().has_storage(),
-            Some(Relation::Index(..) | Relation::Sequence(_)) => true,
-            _ => false,
-        };
-        relation_argument(context, arguments, 0).filter(has_storage).map_or(Datum::Null, Datum::Oid)
+    strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| filenode(context, arguments, 0)),
+    strict("pg_filenode_relation", PgType::Regclass, (2, 2), |context, arguments| {
+        let is_default = matches!(oid_argument(arguments, 0), Some(0 | DEFAULT_TABLESPACE_OID));
+        if is_default { filenode(context, arguments, 1) } else { Datum::Null }
     }),
     strict("pg_relation_is_publishable", PgType::Bool, (1, 1), |context, arguments| {
         is_permanent_table(context, arguments).map_or(Datum::Null, Datum::Bool)
@@ -44,6 +43,16 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         Datum::Bool(is_updated && path(context, arguments, Command::Delete).is_some())
     }),
 ];
+
+/// A relation with storage has its OID as its file node.
+fn filenode(context: &Context, arguments: &[Datum], position: usize) -> Datum {
+    let has_storage = |id: &u32| match context.relation(*id) {
+        Some(Relation::Table(table)) => table.kind().has_storage(),
+        Some(Relation::Index(..) | Relation::Sequence(_)) => true,
+        _ => false,
+    };
+    relation_argument(context, arguments, position).filter(has_storage).map_or(Datum::Null, Datum::Oid)
+}
 
 /// From the relation that is the first argument. The last one says whether triggers count.
 fn path(context: &Context, arguments: &[Datum], command: Command) -> Option<WritePath> {

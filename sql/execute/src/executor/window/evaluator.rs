@@ -244,6 +244,14 @@ impl Partition {
             Some(edge) if is_nan(&edge) && !is_nan(&own) => {
                 Some(arithmetic_in_zone(BinaryOperator::Subtract, &Datum::Int4(0), offset, zone)?)
             }
+            None if matches!(offset, Datum::Interval(length) if !length.is_finite()) => {
+                let extreme = if is_end != by.descending { i64::MAX } else { i64::MIN };
+                Some(match own {
+                    Datum::Interval(_) => Datum::Interval(Interval::infinite(extreme > 0)),
+                    Datum::TimestampTz(_) => Datum::TimestampTz(extreme),
+                    _ => Datum::Timestamp(extreme),
+                })
+            }
             edge => edge,
         };
         self.search_groups(by, edge, is_back, is_end)

@@ -137,7 +137,8 @@ impl Key {
                 }
                 (Tag::PUBLIC_KEY | Tag::SECRET_KEY, _) => has_main_key = true,
                 (Tag::PUBLIC_SUBKEY | Tag::SECRET_SUBKEY, body) => {
-                    if Key::read(&body)?.is_some_and(|key| found.replace(key).is_some()) {
+                    let Some(key) = Key::read(&body)? else { continue };
+                    if found.replace(key).is_some() {
                         return Err(external_error("Several subkeys not supported"));
                     }
                 }

@@ -1,0 +1,36 @@
+//! Calls of the functions that read a system view. Each reads it once for a statement.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_catalog::pg_catalog::ViewFunction;
+use sql_types::{Datum, Field};
+
+use super::{Execution, Result, system_scan};
+
+/// The values by the function's name and by its argument.
+pub(super) type ViewResults = BTreeMap<&'static str, BTreeMap<Option<i64>, Vec<Datum>>>;
+
+impl Execution<'_> {
+    /// The values of a call: exactly one, unless the function returns a set.
+    pub(super) async fn read_view(&mut self, function: &'static ViewFunction, args: &[Datum]) -> Result<Vec<Datum>> {
+        if args.iter().any(Datum::is_null) {
+            return Ok(Vec::from_iter((!function.returns_set).then_some(Datum::Null)));
+        }
+
+        if !self.view_results.contains_key(function.name) {
+            let field = |(name, ty): &(&str, sql_types::PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
+            let fields: Arc<[Field]> = function.columns.iter().map(field).collect();
+            let mut by_key = BTreeMap::<_, Vec<_>>::new();
+            for row in system_scan::all_rows(function.view, self).await? {
+                let mut values = Vec::from_iter(function.positions.iter().map(|position| row[*position].clone()));
+                let value = if values.len() == 1 { values.remove(0) } else { Datum::record(fields.clone(), values)? };
+                by_key.entry(function.key.and_then(|key| row[key].as_i64())).or_default().push(value);
+            }
+            self.view_results.insert(function.name, by_key);
+        }
+
+        let found = self.view_results[function.name].get(&args.first().and_then(Datum::as_i64)).cloned();
+        Ok(found.unwrap_or_else(|| Vec::from_iter((!function.returns_set).then(|| function.missing.clone()))))
+    }
+}
