@@ -3,6 +3,8 @@
 With a directory, it writes the rows of those that are taken, and of the functions that these name, as the server's source keeps them:
 
     catalog.py sql/catalog/src/pg_catalog/builtin
+
+Run that against PostgreSQL 15, and then against 18, for which it writes only the additional functions, aggregates and casts.
 """
 
 import os
@@ -60,11 +62,17 @@ def columns_of(table):
 
 
 def write(file, query):
+    file += "_18" if theirs.info.server_version >= 160000 else ""
     with theirs.cursor().copy(f"COPY ({query} ORDER BY 1) TO STDOUT") as copy:
         Path(sys.argv[1], f"{file}.tsv").write_bytes(b"".join(copy))
 
 
+def listed(table):
+    return {int(line.split("\t")[0]) for line in Path(sys.argv[1], f"{table}.tsv").read_text().splitlines()}
+
+
 def write_all():
+    is_newer = theirs.info.server_version >= 160000
     types = among(column(ours, "SELECT oid FROM pg_type WHERE oid < 10000") | column(theirs, "SELECT oid FROM pg_type WHERE typtype = 'p'"))
     families, known = among(column(ours, "SELECT oid FROM pg_opfamily")), among(taken["pg_operator"])
     tables = {
@@ -74,14 +82,22 @@ def write_all():
         "pg_aggregate": f"aggfnoid {among(taken['pg_proc'])}",
         "pg_amop": f"amopfamily {families} AND amopopr {known}",
     }
+    if is_newer:
+        tables = {
+            "pg_cast": f"oid {among(taken['pg_cast'] - listed('pg_cast'))}",
+            "pg_aggregate": f"aggfnoid {among(taken['pg_proc'] - listed('pg_proc'))}",
+        }
     named = taken["pg_proc"] | column(ours, "SELECT amhandler::oid FROM pg_am")
     named |= column(ours, "SELECT oid FROM pg_proc WHERE oid < 10000 AND prorettype = 2279")  # Trigger functions
     for table, condition in {**tables, "pg_range": "true"}.items():
         for name in (name for name, ty in columns_of(table) if ty == "regproc" or name == "castfunc"):
             named |= column(theirs, f"SELECT {name}::oid FROM {table} WHERE {condition}")
+    if is_newer:
+        named -= listed("pg_proc")
     all_types = "unnest(prorettype || coalesce(proallargtypes, proargtypes::oid[]))"
     tables["pg_proc"] = f"oid {among(named)} AND (SELECT bool_and(one {types}) FROM {all_types} one)"
-    tables["pg_amproc"] = f"amprocfamily {families} AND amproc IN (SELECT oid FROM pg_proc WHERE {tables['pg_proc']})"
+    if not is_newer:
+        tables["pg_amproc"] = f"amprocfamily {families} AND amproc IN (SELECT oid FROM pg_proc WHERE {tables['pg_proc']})"
     other = {"prosupport": "0", "prosrc": "proname", "proacl": "NULL", "prosqlbody": "NULL", "proargdefaults": "NULL"}
     other |= {name: f"CASE WHEN {name} {known} THEN {name} ELSE 0 END" for name in ("oprcom", "oprnegate")}
     for table, condition in tables.items():

@@ -45,6 +45,8 @@ const GATED_BY_6: &[&str] = &[
     "BACKUP TABLE s1.items INTO 'nodelocal://1/proven' WITH verify_restore",
     "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);
      CREATE VIEW any_equal AS SELECT 1 === ANY (ARRAY[1])",
+    "CREATE TABLE ascending (id uuid DEFAULT uuidv7())",
+    "CREATE VIEW any_one AS SELECT any_value(1)",
     "CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)",
 ];
 
