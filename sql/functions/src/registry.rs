@@ -198,7 +198,8 @@ impl Registry {
 
         for function in pg_catalog::ViewFunction::all() {
             let args = Vec::from_iter(function.key.map(|key| Arg::Is(function.view.columns[key].ty)));
-            let result = if let [(_, only)] = function.columns[..] { Ret::Is(only) } else { Ret::Columns(&function.columns) };
+            let result =
+                if let [(_, only)] = function.columns[..] { Ret::Is(only) } else { Ret::Columns(&function.columns) };
             self.add(function.name, args, result, Implementation::View(function)).stable();
         }
     }

@@ -115,7 +115,9 @@ const ROWS: [(&str, &str, Option<&str>, bool, &str); 9] = [
 
 static ALL: LazyLock<Vec<ViewFunction>> = LazyLock::new(|| {
     let _suspended = sql_error::checkpoint::suspend();
-    let mut all = Vec::from_iter(ROWS.map(|(name, view, key, is_set, columns)| ViewFunction::new(name, view, key, is_set, columns)));
+    let mut all = Vec::from_iter(
+        ROWS.map(|(name, view, key, is_set, columns)| ViewFunction::new(name, view, key, is_set, columns)),
+    );
 
     for (view, key, counts_from_zero, functions) in STATISTICS {
         for entry in functions.split(' ') {

@@ -101,7 +101,11 @@ fn describe(context: &Context, class: &str, kind: &str, entry: &Entry, column: i
         }
         "pg_proc" => {
             let kinds = [("a", "aggregate"), ("p", "procedure")];
-            kind = kinds.into_iter().find(|(code, _)| *code == entry.text("prokind")).map_or("function", |own| own.1).into();
+            kind = kinds
+                .into_iter()
+                .find(|(code, _)| *code == entry.text("prokind"))
+                .map_or("function", |own| own.1)
+                .into();
             let types = entry.get("proargtypes").elements().iter();
             (name, arguments) = (None, types.map(|ty| type_name(context, ty.as_i64()? as u32)).collect::<Option<_>>()?);
             format!("{}({})", dotted(&names), arguments.join(","))

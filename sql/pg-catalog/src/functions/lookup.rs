@@ -22,15 +22,18 @@ impl Entry {
 
     /// The row of `pg_attribute` for a column.
     pub fn of_column(context: &Context, relation: u32, number: i64) -> Option<Entry> {
-        Entry::all(context, "pg_attribute", "attrelid", relation).find(|entry| entry.get("attnum").as_i64() == Some(number))
+        Entry::all(context, "pg_attribute", "attrelid", relation)
+            .find(|entry| entry.get("attnum").as_i64() == Some(number))
     }
 
     /// The rows that have an OID in a column.
     fn all(context: &Context, table: &str, column: &str, id: u32) -> impl Iterator<Item = Entry> + use<> {
         let table = layout::table_in(context.version(), "pg_catalog", table);
         let found = table.and_then(|table| Some((table, table.position(column)?))).map(|(table, position)| {
-            let selection = if table.is_lookup_column(position) { Selection::Oids([id].into()) } else { Selection::All };
-            let matching = rows(table, context, &selection).into_iter().filter(move |row| row[position] == Datum::Oid(id));
+            let selection =
+                if table.is_lookup_column(position) { Selection::Oids([id].into()) } else { Selection::All };
+            let matching =
+                rows(table, context, &selection).into_iter().filter(move |row| row[position] == Datum::Oid(id));
             matching.map(move |row| Entry { table, row: row.into_owned() })
         });
         found.into_iter().flatten()
