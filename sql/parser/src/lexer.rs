@@ -271,7 +271,9 @@ impl<'t> Lexer<'t> {
 
     fn number(&mut self) -> Result<(), SqlError> {
         const JUNK: &str = "trailing junk after numeric literal";
-        if let [b'0', prefix @ (b'x' | b'X' | b'o' | b'O' | b'b' | b'B'), ..] = self.rest().as_bytes() {
+        if let [b'0', prefix @ (b'x' | b'X' | b'o' | b'O' | b'b' | b'B'), ..] = self.rest().as_bytes()
+            && self.reads_newer_numbers()
+        {
             let written = self.pass(is_of_word);
             let base = match prefix.to_ascii_lowercase() {
                 b'x' => "hexadecimal",
@@ -305,10 +307,15 @@ impl<'t> Lexer<'t> {
         Ok(())
     }
 
+    /// Stored text has `0x1F` or `1_000` only if sqlparser read it, for which the former is a string of bits.
+    fn reads_newer_numbers(&self) -> bool {
+        self.origin != Origin::Catalog
+    }
+
     /// Passes decimal digits and the single underscores between them. Returns whether there were any.
     fn digits(&mut self) -> bool {
         let has_any = !self.pass(|byte| byte.is_ascii_digit()).is_empty();
-        while has_any && matches!(self.rest().as_bytes(), [b'_', b'0'..=b'9', ..]) {
+        while has_any && self.reads_newer_numbers() && matches!(self.rest().as_bytes(), [b'_', b'0'..=b'9', ..]) {
             self.at += 1;
             self.pass(|byte| byte.is_ascii_digit());
         }
