@@ -17,6 +17,7 @@ class Jdbc {
                 CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS 'SELECT 2 * n'""");
             statements(connection);
             metadata(connection.getMetaData());
+            blobs(connection);
             System.out.println(connection.getMetaData().getDriverVersion());
         }
     }
@@ -71,6 +72,25 @@ class Jdbc {
         call.setInt(2, 21);
         call.execute();
         expect(42, call.getInt(1));
+        connection.commit();
+    }
+
+    static void blobs(Connection connection) throws Exception {
+        byte[] bytes = new byte[100_000];
+        new Random(1).nextBytes(bytes);
+        connection.createStatement().execute("CREATE TABLE covers (image oid)");
+        PreparedStatement add = connection.prepareStatement("INSERT INTO covers VALUES (?)");
+        add.setBlob(1, new java.io.ByteArrayInputStream(bytes));
+        add.executeUpdate();
+        connection.commit();
+
+        ResultSet rows = connection.createStatement().executeQuery("SELECT image FROM covers");
+        rows.next();
+        Blob blob = rows.getBlob(1);
+        expect(true, Arrays.equals(bytes, blob.getBinaryStream().readAllBytes()));
+        blob.setBytes(3, new byte[] {7});
+        blob.truncate(3);
+        expect(List.of(3L, (byte) 7), List.of(blob.length(), blob.getBytes(3, 1)[0]));
         connection.commit();
     }
 

@@ -50,6 +50,15 @@ cursor.callproc("lower", ["ABC"])
 assert cursor.fetchone() == ("abc",)
 connection.commit()
 
+large = connection.lobject(0, "wb")
+large.write(bytes(range(256)) * 100)
+large.truncate(25_000)
+connection.commit()
+large = connection.lobject(large.oid, "rb")
+assert large.seek(-1_000, 2) == 24_000 and large.read() == (bytes(range(256)) * 100)[24_000:25_000]
+large.unlink()
+connection.commit()
+
 listener = psycopg2.connect("")
 listener.autocommit = True
 listener.cursor().execute("LISTEN news")

@@ -13,7 +13,7 @@ use kv_types::api::Span;
 use shortcuts::Shortcut;
 
 /// Spans whose memory is bounded; see the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SpanSet {
     spans: Vec<Span>,
     bytes: usize,

@@ -22,6 +22,7 @@ pub(crate) mod authentication;
 mod copy;
 mod disconnect;
 mod extended;
+mod function_call;
 mod keepalive;
 mod portals;
 mod refusal;
@@ -220,7 +221,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if self.skipping && !matches!(message, Frontend::Sync) {
                 continue;
             }
-            let simple = matches!(message, Frontend::Query(_) | Frontend::PassedOver { kind: b'Q', .. });
+            let simple = matches!(
+                message,
+                Frontend::Query(_) | Frontend::FunctionCall(_) | Frontend::PassedOver { kind: b'Q' | b'F', .. }
+            );
             let span = self.trace_span(&message);
             let handled = std::pin::pin!(AssertUnwindSafe(self.handle(message)).catch_unwind()).instrument(span).await;
             match handled {
@@ -247,7 +251,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             // The rest of a failed COPY gets no answer, which would end the trace.
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => return traces::Span::none(),
             // A trace without a statement has the work of a pipeline that this one begins.
-            Frontend::Parse(_) | Frontend::Query(_) if self.session.is_tracing_statement() => {
+            Frontend::Parse(_) | Frontend::Query(_) | Frontend::FunctionCall(_)
+                if self.session.is_tracing_statement() =>
+            {
                 self.session.end_trace(None)
             }
             _ => {}
@@ -341,6 +347,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // moved for every message.
         match message {
             Frontend::Query(text) => Box::pin(self.simple_query(text)).await,
+            Frontend::FunctionCall(call) => Box::pin(self.function_call(call)).await,
             Frontend::Parse(parse) => Box::pin(self.parse(parse)).await,
             Frontend::Bind(bind) => self.bind(bind).await,
             Frontend::Describe(target) => self.describe(&target),

@@ -17,4 +17,4 @@ mod frontend;
 
 pub(crate) use framed::MAX_STARTUP_BYTES;
 pub use framed::{Framed, WireError};
-pub use frontend::{Bind, Frontend, Parse, StartupPacket, Target};
+pub use frontend::{Bind, Frontend, FunctionCall, Parse, StartupPacket, Target};

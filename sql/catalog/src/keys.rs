@@ -117,6 +117,11 @@ pub fn transaction_outcome_key(number: u64) -> Bytes {
     key(b'i', &[&b"o"[..], &number.to_be_bytes()].concat())
 }
 
+/// The counter of the OIDs of large objects. Since cluster version 6.
+pub(crate) fn large_object_counter_key() -> Bytes {
+    key(b'w', b"l")
+}
+
 /// The entry of a prepared transaction, in JSON.
 pub fn prepared_key(gid: &str) -> Bytes {
     key(b'p', gid.as_bytes())

@@ -14,6 +14,7 @@
 //!          v                   the catalog version: rises with every committed change
 //!          v s                 the version that last revoked all cached sequence values
 //!          w                   the counter of IDs
+//!          w l                 the counter of the OIDs of large objects
 //!          w <slot>            like u, for more versions and larger changes
 //!          x <node>            a node's lease: which version it uses, until when, and what older tables are in use
 //!          y <id>              a sequence's counter
@@ -59,6 +60,7 @@ mod index_keys;
 mod job_locks;
 mod key_comparison;
 mod keys;
+pub mod large_objects;
 mod lease;
 mod lock_mode;
 mod lock_queue;

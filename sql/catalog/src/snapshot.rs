@@ -204,7 +204,12 @@ impl Catalog {
 
     /// The schema of that name in a database.
     pub fn schema(&self, database_id: u32, name: &str) -> Option<&Arc<SchemaDescriptor>> {
-        self.schema_by_id(self.schema_names.find(database_id, name)?)
+        self.schema_by_id(self.schema_names.find(database_id, name)?).filter(|schema| !schema.is_hidden())
+    }
+
+    /// The OID of the hidden schema that has a database's large objects.
+    pub(crate) fn large_object_schema(&self, database_id: u32) -> Option<u32> {
+        self.schema_names.find(database_id, crate::large_objects::LARGE_OBJECT_SCHEMA)
     }
 
     /// The schema with that OID.

@@ -33,6 +33,7 @@ mod handoff;
 mod inverted;
 mod join;
 mod kernels;
+mod large_object_scan;
 mod lock;
 mod locking_cursor;
 mod lookup;

@@ -26,6 +26,7 @@ mod index_backfill;
 mod index_load;
 mod index_scan;
 mod kept_rows;
+pub mod large_objects;
 pub mod large_values;
 pub mod mutation;
 pub mod outbox;

@@ -37,6 +37,8 @@ pub enum Invocation {
     Settings,
     /// See [`sql_bind::tree::Effect::CurrentPolicy`], whose arguments these are. Gives a row if the policies hold.
     CurrentPolicy(Vec<Datum>),
+    /// A function on large objects, with arguments that are not NULL.
+    LargeObject(sql_catalog::pg_catalog::LargeObjectFunction, Vec<Datum>),
 }
 
 /// The state of a function between two of its rows, whose type only the session knows. It is empty before the first row and after

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-static EXTENSIONS: [Extension; 17] = [
+static EXTENSIONS: [Extension; 18] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -23,6 +23,7 @@ static EXTENSIONS: [Extension; 17] = [
     fuzzystrmatch::EXTENSION,
     hstore::EXTENSION,
     isn::EXTENSION,
+    Extension { script: Some(include_str!("lo.sql")), ..Extension::new("lo", "1.1", "Large Object maintenance") },
     ltree::EXTENSION,
     Extension {
         other_functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",

@@ -95,6 +95,8 @@ pub enum GrantObjects {
     Routines(Vec<RoutineName>),
     /// `ALL … IN SCHEMA schema, …`.
     InSchemas(Vec<Ident>),
+    /// `LARGE OBJECT oid, …`.
+    LargeObjects(Vec<u32>),
 }
 
 /// `POLICY name ON table [AS kind] [FOR command] [TO role, …] [USING (using)] [WITH CHECK (check)]`.

@@ -152,6 +152,7 @@ fn of_object(statement: &ObjectStatement) -> String {
         ObjectStatement::Access(statement) => of_access(statement),
         ObjectStatement::Comment { .. } => "COMMENT",
         ObjectStatement::AlterSequence { .. } => "ALTER SEQUENCE",
+        ObjectStatement::SetLargeObjectOwner { .. } => "ALTER LARGE OBJECT",
         ObjectStatement::CreateDatabase { .. } => "CREATE DATABASE",
         ObjectStatement::AlterRegions { .. }
         | ObjectStatement::AlterDatabase { .. }

@@ -26,6 +26,7 @@ mod dml;
 mod expression;
 mod from;
 mod jobs;
+mod large_object;
 mod maintenance;
 mod merge;
 mod names;

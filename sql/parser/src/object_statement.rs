@@ -37,6 +37,8 @@ pub enum ObjectStatement {
     SchemaObject(ObjectClass, SchemaObjectStatement),
     /// `ALTER DATABASE name REFRESH COLLATION VERSION`.
     RefreshCollationVersion(Ident),
+    /// `ALTER LARGE OBJECT oid OWNER TO owner`.
+    SetLargeObjectOwner { id: u32, owner: Owner },
     /// About roles, privileges and policies.
     Access(AccessStatement),
     /// About routines, triggers and extensions.
@@ -106,6 +108,8 @@ pub enum ObjectTarget {
     Part(NamedPart),
     /// A statistics object.
     Statistics(ObjectName),
+    /// The large object with this OID.
+    LargeObject(u32),
 }
 
 impl ObjectTarget {
@@ -122,6 +126,7 @@ impl ObjectTarget {
             ObjectTarget::Part(part) if part.is_trigger => "trigger",
             ObjectTarget::Part(_) => "policy",
             ObjectTarget::Statistics(_) => "statistics",
+            ObjectTarget::LargeObject(_) => "large object",
         };
         words.to_uppercase()
     }

@@ -183,4 +183,5 @@ pub enum ObjectClass {
     Type,
     Language,
     Parameter,
+    LargeObject,
 }

@@ -38,6 +38,7 @@ pub use counters::ObjectCounts;
 pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 pub use role_limits::pg_role_limits;
+pub use roles::acl;
 
 use std::borrow::Cow;
 

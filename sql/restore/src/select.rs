@@ -65,7 +65,8 @@ fn relations(snapshot: &Snapshot, pattern: &TablePattern, session: &SessionBase)
         [database] if name.is_some() => Vec::from_iter(schema(database, "public")),
         [database] => {
             let id = catalog.database(database).map(|database| database.id);
-            catalog.schemas().filter(|schema| Some(schema.database_id) == id).map(|schema| schema.id).collect()
+            let named = catalog.schemas().filter(|schema| Some(schema.database_id) == id && !schema.is_hidden());
+            named.map(|schema| schema.id).collect()
         }
         [database, name] => Vec::from_iter(schema(database, name)),
         _ => return Err(SqlError::syntax(format!("improper qualified name: {}", parts.join(".")))),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_bind::tree::RoutineCall;
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
 use sql_context::memory::ClientMemory;
 use sql_context::{RunAs, SessionBase};
 use sql_error::SqlError;
@@ -54,6 +54,13 @@ pub trait Host: Send + Sync + 'static {
 
     /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`] for these arguments.
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>>;
+
+    /// Executes a function on large objects.
+    fn call_large_object<'a>(
+        &'a mut self,
+        function: LargeObjectFunction,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Datum, SqlError>>;
 
     /// Checks a historical statement's access to its relations again, after its settings have changed.
     fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>>;

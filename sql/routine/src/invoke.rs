@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use sql_catalog::pg_catalog::LargeObjectFunction;
 use sql_catalog::{Language, Privileges, RoutineDescriptor};
 use sql_context::RunAs;
 use sql_error::stack::level_async;
@@ -11,6 +12,7 @@ use sql_execute::dml::error_detail::redaction_for;
 use sql_execute::postponed::{CheckMark, CheckScope};
 use sql_execute::routines::{Invocation, Routines};
 use sql_execute::{KeptRows, Running};
+use sql_types::Datum;
 
 use crate::body::Body;
 use crate::call_stack::Usage;
@@ -208,6 +210,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 }
                 return Ok(rows);
             }
+            Invocation::LargeObject(function, args) => return call_large_object(host, *function, args).await,
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 if !call.is_authorized {
                     catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
@@ -258,6 +261,23 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
     })))
 }
 
+async fn call_large_object<H: Host>(
+    host: &mut H,
+    function: LargeObjectFunction,
+    args: &[Datum],
+) -> Result<KeptRows, SqlError> {
+    if host.call_stack().computes_index_entry {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "a function in an index cannot use large objects"));
+    }
+    host.apply_set_config()?;
+    host.call_stack().effects += 1;
+    host.call_stack().writes += u64::from(function.writes());
+
+    let mut rows = KeptRows::new(host.state().memory);
+    rows.push(vec![host.call_large_object(function, args).await?])?;
+    Ok(rows)
+}
+
 /// Executes a body with its routine's role and settings.
 async fn run_body<H: Host>(
     host: &mut H,
@@ -285,7 +305,9 @@ async fn run_body<H: Host>(
             host.state().session.activity.state.lock().trigger_depth -= 1;
             values
         }
-        Invocation::Settings | Invocation::CurrentPolicy(_) => Err(SqlError::internal("the invocation has no routine")),
+        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::LargeObject(..) => {
+            Err(SqlError::internal("the invocation has no routine"))
+        }
     };
 
     let has_changed_settings = host.state().settings_version != settings_version;

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
 use sql_context::interrupt::guarded;
 use sql_context::memory::ClientMemory;
 use sql_context::{RunAs, Users};
@@ -219,6 +219,14 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
     }
 
     fn passes_current_policy<'a>(&'a mut self, _: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>> {
+        Box::pin(async { refuse() })
+    }
+
+    fn call_large_object<'a>(
+        &'a mut self,
+        _: LargeObjectFunction,
+        _: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Datum, SqlError>> {
         Box::pin(async { refuse() })
     }
 

@@ -21,6 +21,7 @@ use crate::access::role::require_to_manage;
 use crate::context::{CommandTag, Ddl, done};
 use crate::objects::dependents::drop_objects;
 use crate::objects::drop::require_right_to_drop;
+use crate::objects::large_object::comment_on_large_object;
 use crate::routines::cast;
 
 /// A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
@@ -29,6 +30,9 @@ pub(crate) async fn comment(
     target: &ObjectTarget,
     text: Option<String>,
 ) -> Result<CommandTag, SqlError> {
+    if let ObjectTarget::LargeObject(id) = target {
+        return Box::pin(comment_on_large_object(ddl, *id, text)).await.and(done("COMMENT"));
+    }
     // Dumps repeat the built-in comment.
     if let ObjectTarget::Named("extension", name) = target
         && name_parts(name)? == [Extension::PLPGSQL.0.name]

@@ -208,6 +208,9 @@ async fn run_object_statement(
         ObjectStatement::SchemaObject(class, about) => {
             Box::pin(crate::types::schema_object::run(ddl, statement, *class, about)).await
         }
+        ObjectStatement::SetLargeObjectOwner { id, owner } => {
+            Box::pin(crate::objects::ownership::set_large_object_owner(ddl, *id, owner)).await
+        }
         ObjectStatement::RefreshCollationVersion(name) => {
             crate::objects::schema::database_to_change(ddl, name).await?;
             crate::types::schema_object::report_outdated_indexes(ddl);

@@ -3,6 +3,7 @@
 pub(crate) mod dependents;
 pub(crate) mod drop;
 pub(crate) mod extension;
+pub(crate) mod large_object;
 pub(crate) mod ownership;
 pub(crate) mod region_type;
 pub(crate) mod row_id;

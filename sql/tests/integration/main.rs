@@ -29,6 +29,7 @@ mod interrupts;
 mod inverted_search;
 mod jsonb;
 mod large;
+mod large_objects;
 mod large_values;
 mod lock_pairs;
 mod locking_cursors;

@@ -52,7 +52,7 @@ pub struct NestedStatement {
 pub struct ReadOn(Weak<Transaction>);
 
 /// The data that a statement sees, saved while other statements run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct StatementView {
     /// The newest write before the statement.
     sequence: u32,
@@ -65,7 +65,7 @@ pub struct StatementView {
 }
 
 /// A READ COMMITTED snapshot, with the spans that were read at it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Snapshot {
     initial: Timestamp,
     read_timestamp: Timestamp,

@@ -26,6 +26,8 @@ pub enum Frontend {
     },
     /// Forgets a statement or portal.
     Close(Target),
+    /// Calls a function by its OID.
+    FunctionCall(FunctionCall),
     /// Asks for what is buffered.
     Flush,
     /// Ends a batch of extended-query messages.
@@ -73,6 +75,19 @@ pub struct Bind {
     pub parameters: Vec<Option<Bytes>>,
     /// Formats of the result's columns, in the same way.
     pub result_formats: Vec<i16>,
+}
+
+/// See [`Frontend::FunctionCall`].
+#[derive(Debug, PartialEq)]
+pub struct FunctionCall {
+    /// The function's OID.
+    pub function: u32,
+    /// Formats of the arguments, as in [`Bind`].
+    pub formats: Vec<i16>,
+    /// The arguments; `None` for NULL.
+    pub arguments: Vec<Option<Bytes>>,
+    /// Whether the result is wanted in binary.
+    pub is_binary: bool,
 }
 
 /// A statement or a portal, by name.
@@ -150,6 +165,12 @@ impl Frontend {
             b'D' => Frontend::Describe(body.target()?),
             b'C' => Frontend::Close(body.target()?),
             b'E' => Frontend::Execute { portal: body.string()?, max_rows: u32::try_from(body.i32()?).unwrap_or(0) },
+            b'F' => Frontend::FunctionCall(FunctionCall {
+                function: body.i32()? as u32,
+                formats: body.formats()?,
+                arguments: body.values()?,
+                is_binary: body.format()? == 1,
+            }),
             b'H' => Frontend::Flush,
             b'S' => Frontend::Sync,
             b'X' => Frontend::Terminate,
@@ -208,16 +229,22 @@ impl Body {
 
     fn formats(&mut self) -> Result<Vec<i16>, WireError> {
         let count = self.count(2)?;
-        (0..count)
-            .map(|_| match self.i16()? {
-                format @ (0 | 1) => Ok(format),
-                _ => Err(WireError::Malformed("a format code is neither text (0) nor binary (1)")),
-            })
-            .collect()
+        (0..count).map(|_| self.format()).collect()
+    }
+
+    fn format(&mut self) -> Result<i16, WireError> {
+        match self.i16()? {
+            format @ (0 | 1) => Ok(format),
+            _ => Err(WireError::Malformed("a format code is neither text (0) nor binary (1)")),
+        }
     }
 
     fn bind(&mut self) -> Result<Bind, WireError> {
         let (portal, statement, parameter_formats) = (self.string()?, self.string()?, self.formats()?);
+        Ok(Bind { portal, statement, parameter_formats, parameters: self.values()?, result_formats: self.formats()? })
+    }
+
+    fn values(&mut self) -> Result<Vec<Option<Bytes>>, WireError> {
         let count = self.count(4)?;
         let mut parameters = Vec::with_capacity(count);
         for _ in 0..count {
@@ -228,7 +255,7 @@ impl Body {
                 _ => return Err(WireError::Malformed("a parameter is longer than its message")),
             });
         }
-        Ok(Bind { portal, statement, parameter_formats, parameters, result_formats: self.formats()? })
+        Ok(parameters)
     }
 }
 

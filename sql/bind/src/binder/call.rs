@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::pg_catalog::{SizeFunction, StatisticsFunction};
+use sql_catalog::pg_catalog::{LargeObjectFunction, SizeFunction, StatisticsFunction};
 use sql_catalog::{Extension, pg_catalog};
 use sql_error::{SqlError, code};
 use sql_functions::{Resolved, no_function};
@@ -277,7 +277,7 @@ impl Binder<'_> {
                     None => binder.operator(symbol, args.remove(0), args.remove(0)),
                 })
             }
-            _ => self.call(name, args),
+            _ => self.large_object_or_registry_call(name, args),
         }
     }
 
@@ -378,6 +378,25 @@ impl Binder<'_> {
         };
         self.measures_relations = true;
         Ok(Expr::new(Op::Effect(Effect::Size(function)), self.coerce_all(args, wanted)?, PgType::Int8))
+    }
+
+    fn large_object_or_registry_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        let mut overloads = Vec::from_iter(LargeObjectFunction::named(name));
+        if name == "obj_description"
+            && args.get(1).and_then(Expr::as_const).and_then(Datum::as_str) == Some("pg_largeobject")
+        {
+            overloads.push((&[PgType::Oid, PgType::Name], PgType::Text, LargeObjectFunction::Comment));
+        }
+        if overloads.is_empty() {
+            return self.call(name, args);
+        }
+
+        let given = Vec::from_iter(args.iter().map(|arg| arg.ty.base));
+        let found = overloads.into_iter().find(|(wanted, ..)| fits(&given, wanted));
+        let (wanted, result, function) = found.ok_or_else(|| no_function(name, &given))?;
+
+        self.calls_routines = true;
+        Ok(Expr::new(Op::Effect(Effect::LargeObject(function)), self.coerce_all(args, wanted)?, result))
     }
 
     /// A key is one `bigint`, or two `integer`s.
@@ -484,6 +503,7 @@ pub fn is_built_in(name: &str) -> bool {
 pub(super) fn is_implemented(name: &str) -> bool {
     EFFECTS.iter().any(|(known, ..)| *known == name)
         || StatisticsFunction::named(name).is_some()
+        || LargeObjectFunction::named(name).next().is_some()
         || sql_functions::exists(name)
 }
 

@@ -58,6 +58,8 @@ pub enum Effect {
     ResetCounters,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
+    /// A function on large objects, which the session executes.
+    LargeObject(sql_catalog::pg_catalog::LargeObjectFunction),
 }
 
 impl Effect {

@@ -290,6 +290,9 @@ impl Op {
             Op::Effect(Effect::CurrentPolicy | Effect::Transaction(super::TransactionFunction::Snapshot)) => {
                 Traits::WAITS
             }
+            Op::Effect(Effect::LargeObject(_)) => {
+                Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES
+            }
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
             Op::Routine(call) => {
                 let is_volatile = call.routine.volatility == RoutineVolatility::Volatile;

@@ -128,6 +128,8 @@ pub enum ObjectKind {
     Language,
     #[serde(rename = "parameter")]
     Parameter,
+    #[serde(rename = "large_object")]
+    LargeObject,
 }
 
 impl ObjectKind {
@@ -147,6 +149,7 @@ impl ObjectKind {
             ObjectKind::Routine => "X",
             ObjectKind::Type | ObjectKind::Language => "U",
             ObjectKind::Parameter => "sA",
+            ObjectKind::LargeObject => "rw",
         })
     }
 

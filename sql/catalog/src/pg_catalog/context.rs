@@ -85,6 +85,7 @@ impl Context {
     fn is_own_schema(&self, schema_id: u32) -> bool {
         self.catalog.schema_by_id(schema_id).is_some_and(|schema| {
             schema.database_id == self.session.database_id
+                && !schema.is_hidden()
                 && (!is_temporary_schema(&schema.name) || schema.name == self.session.temporary_schema)
         })
     }

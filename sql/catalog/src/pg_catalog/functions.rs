@@ -6,6 +6,8 @@ mod lookup;
 mod privilege;
 mod size;
 
+pub use privilege::has_privilege_on;
+
 use sql_error::SqlError;
 use sql_types::identifiers::qualified_name;
 use sql_types::{Datum, Names, PgType};

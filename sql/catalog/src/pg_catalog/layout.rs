@@ -74,6 +74,8 @@ impl SystemTable {
                 | ("pg_index", "indrelid" | "indexrelid")
                 | ("pg_indexes", "tablename" | "indexname")
                 | ("pg_constraint", "conrelid")
+                | ("pg_largeobject", "loid")
+                | ("pg_largeobject_metadata", "oid")
                 | ("pg_sequence", "seqrelid")
                 | ("pg_trigger", "tgrelid")
                 | ("tables" | "columns" | "table_constraints" | "key_column_usage", "table_name")

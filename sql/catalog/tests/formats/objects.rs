@@ -150,7 +150,7 @@ fn comment() -> Option<String> {
 
 fn database(golden: &mut Golden) -> DatabaseDescriptor {
     golden.json_variants(
-        variants!(ObjectKind: Table, Column, Sequence, Database, Schema, Routine, Type, Language, Parameter),
+        variants!(ObjectKind: Table, Column, Sequence, Database, Schema, Routine, Type, Language, Parameter, LargeObject),
     );
 
     let defaults =

@@ -227,6 +227,10 @@ impl<'p> Execution<'p> {
                 Op::Routine(call) => self.call_scalar(call, &values).await,
                 Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
+                Op::Effect(Effect::LargeObject(function)) => {
+                    let result = self.invoke(|| Invocation::LargeObject(*function, values.clone())).await?;
+                    Ok(result.into_iter().next().unwrap_or(Datum::Null))
+                }
                 Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),
                 Op::Effect(Effect::SequenceData) => Box::pin(self.sequence_data(&values[0])).await,
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
@@ -394,7 +398,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
-        Effect::CurrentPolicy => return Err(sql_error::SqlError::internal("a policy is tested by the session")),
+        Effect::CurrentPolicy | Effect::LargeObject(_) => unreachable!("the session executes it"),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::NotificationUsage => return Ok(Box::pin(notification_usage(running)).await),

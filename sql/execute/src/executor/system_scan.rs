@@ -14,6 +14,7 @@ use sql_plan::physical::PhysicalPlan;
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
+use super::large_object_scan::LargeObjectScan;
 use super::{Execution, Result};
 
 /// The work that building the rows of one relation counts as.
@@ -41,7 +42,8 @@ pub(super) async fn open<'p>(
     let tests = Vec::from_iter(conditions.drain(..simple));
     let is_tested = |id: &ColumnId| tests.iter().any(|test| test.uses(|used| used == *id));
     let (tested, others) = rel.columns.iter().copied().partition(is_tested);
-    Ok(Box::new(SystemScan { rows, at: 0, first, tests, tested, others }))
+    let stored = LargeObjectScan::open(table, &selection, run.running).await?;
+    Ok(Box::new(SystemScan { rows, stored, at: 0, first, tests, tested, others }))
 }
 
 /// Copies of all rows of a table.
@@ -120,6 +122,8 @@ impl Source {
 
 struct SystemScan<'p> {
     rows: Source,
+    /// The rows that follow those.
+    stored: Option<LargeObjectScan>,
     at: usize,
     first: ColumnId,
     tests: Vec<&'p Expr>,
@@ -157,11 +161,18 @@ impl SystemScan<'_> {
 
 impl<'p> Operator<'p> for SystemScan<'p> {
     fn next<'a>(&'a mut self, run: &'a mut Execution<'p>) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(std::future::ready(self.load_next(run)))
+        Box::pin(async move {
+            while !self.load_next(run)? {
+                let Some(stored) = &mut self.stored else { return Ok(false) };
+                let Some(rows) = stored.next().await? else { return Ok(false) };
+                (self.rows, self.at) = (Source::Built(rows.into_iter().map(Cow::Owned).collect()), 0);
+            }
+            Ok(true)
+        })
     }
 
     fn next_now(&mut self, run: &mut Execution<'p>) -> Result<Option<bool>> {
-        self.load_next(run).map(Some)
+        Ok(Some(self.load_next(run)?).filter(|has_row| *has_row || self.stored.is_none()))
     }
 }
 

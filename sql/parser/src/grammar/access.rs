@@ -177,10 +177,10 @@ impl Grammar<'_, '_> {
         // None of these words is reserved, so each may be the name of a table.
         let has_class = !matches!(self.peek_nth(1), "to" | "from" | "," | ".");
         if has_class {
-            self.refuse_any(
-                "a privilege on a ",
-                &["foreign data wrapper", "foreign server", "large object", "tablespace"],
-            )?;
+            self.refuse_any("a privilege on a ", &["foreign data wrapper", "foreign server", "tablespace"])?;
+            if self.take("large object") {
+                return Ok((ObjectClass::LargeObject, GrantObjects::LargeObjects(self.list(Self::large_object_id)?)));
+            }
             if let Some(class) = self.routine_class() {
                 return Ok((class, GrantObjects::Routines(self.list(|grammar| grammar.routine_name(class))?)));
             }
@@ -261,7 +261,8 @@ impl Grammar<'_, '_> {
         }
         let (is_grant, revoked_option, privileges) = self.granted()?;
         self.expect("on")?;
-        let (class, change) = (self.one_of(PLURALS)?, self.privilege_clauses(is_grant, revoked_option)?);
+        let class = if self.take("large objects") { ObjectClass::LargeObject } else { self.one_of(PLURALS)? };
+        let change = self.privilege_clauses(is_grant, revoked_option)?;
         Ok(AccessStatement::DefaultPrivileges { roles, schemas, privileges, class, change })
     }
 }

@@ -45,6 +45,7 @@ impl Grammar<'_, '_> {
             None if let Some(kind) = self.named_kind() => self.named_target(kind)?,
             None if self.take("statistics") => ObjectTarget::Statistics(self.qualified_name()?),
             None if self.take("cast") => ObjectTarget::Cast(self.cast_types()?),
+            None if self.take("large object") => ObjectTarget::LargeObject(self.large_object_id()?),
             None if self.take("role") => ObjectTarget::Role(self.unreserved_word()?),
             None if let Some(class) = self.routine_class() => ObjectTarget::Routine(self.routine_name(class)?),
             None if matches!(self.peek(), "aggregate" | "operator") => {

@@ -13,7 +13,7 @@ use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatem
 const ABSENT_COMMANDS: [&str; 3] = ["import foreign schema", "load", "security label"];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 26] = [
+const OBJECTS: [&str; 25] = [
     "access method",
     "aggregate",
     "cast",
@@ -26,7 +26,6 @@ const OBJECTS: [&str; 26] = [
     "foreign data wrapper",
     "foreign table",
     "language",
-    "large object",
     "materialized view",
     "operator",
     "publication",
@@ -166,6 +165,7 @@ impl Grammar<'_, '_> {
             "function" | "procedure" | "routine" => self.alter_routine().map(object),
             "trigger" | "policy" => self.alter_part().map(object),
             "statistics" => self.alter_statistics().map(statistics),
+            "large" => self.alter_large_object().map(object),
             _ => self.absent_object("ALTER "),
         }
     }

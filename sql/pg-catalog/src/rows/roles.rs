@@ -31,7 +31,7 @@ fn acl_items(context: &Context, items: &[AclItem], table_owner: Option<u32>) -> 
 }
 
 /// A column such as `nspacl`.
-pub(super) fn acl(context: &Context, acl: &Acl) -> Datum {
+pub fn acl(context: &Context, acl: &Acl) -> Datum {
     acl.0.as_ref().map_or(Datum::Null, |items| acl_items(context, items, None))
 }
 
@@ -194,6 +194,7 @@ pub(super) fn pg_default_acl(table: &SystemTable, context: &Context) -> Vec<Row>
             ObjectKind::Routine => 'f',
             ObjectKind::Type => 'T',
             ObjectKind::Schema => 'n',
+            ObjectKind::LargeObject => 'L',
             _ => 'r',
         };
         rows.push([

@@ -25,6 +25,7 @@ use crate::objects::schema::{own_database, schema_named};
 
 const BUILT_IN_ACLS: Feature = Feature::v6("a privilege on a built-in object or a parameter");
 const MAINTAIN: Feature = Feature::v6("the MAINTAIN privilege");
+const LARGE_OBJECT_DEFAULTS: Feature = Feature::v6("a default privilege on large objects");
 
 /// A changed descriptor, and the warnings for the client.
 type Changed = (Descriptor, Vec<SqlError>);
@@ -59,6 +60,7 @@ pub(crate) async fn grant_privileges(
                 change_descriptor(ddl, id, is_owner, &|ddl, old| with_privileges(ddl, old, named, change)).await?;
             }
             Target::BuiltIn(object) => built_ins.push(object),
+            Target::LargeObject(id) => Box::pin(grant_on_large_object(ddl, id, named, change)).await?,
         }
     }
     if built_ins.is_empty() {
@@ -70,6 +72,25 @@ pub(crate) async fn grant_privileges(
     let is_owner = ddl.roles().has(SUPERUSER_OID);
     change_descriptor(ddl, id, is_owner, &|ddl, old| with_built_in_privileges(ddl, old, &built_ins, named, change))
         .await
+}
+
+async fn grant_on_large_object(
+    ddl: &mut Ddl<'_>,
+    id: u32,
+    named: &[NamedPrivilege],
+    change: &GrantClauses,
+) -> Result<(), SqlError> {
+    if named.iter().any(|(_, columns)| !columns.is_empty()) {
+        return Err(SqlError::new(code::INVALID_GRANT_OPERATION, "column privileges are only valid for relations"));
+    }
+
+    let changed = crate::objects::large_object::change_large_object(ddl, id, |ddl, object| {
+        let mut warnings = Vec::new();
+        object.acl = changed_acls(ddl, object.securable(), &[], named, change, &mut warnings)?.swap_remove(0);
+        Ok(warnings)
+    });
+    changed.await?.into_iter().for_each(|warning| ddl.warning(warning));
+    Ok(())
 }
 
 async fn change_descriptor(ddl: &mut Ddl<'_>, id: u32, is_owner: bool, change: &Change<'_>) -> Result<(), SqlError> {
@@ -229,6 +250,12 @@ pub(crate) async fn alter_default_privileges(
         ObjectClass::Table => ObjectKind::Table,
         ObjectClass::Sequence => ObjectKind::Sequence,
         ObjectClass::Type => ObjectKind::Type,
+        ObjectClass::LargeObject if schemas.is_empty() => {
+            ddl.node.cluster.require(LARGE_OBJECT_DEFAULTS).map(|()| ObjectKind::LargeObject)?
+        }
+        ObjectClass::LargeObject => {
+            return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON LARGE OBJECTS");
+        }
         ObjectClass::Schema if schemas.is_empty() => ObjectKind::Schema,
         ObjectClass::Schema | ObjectClass::Database | ObjectClass::Language | ObjectClass::Parameter => {
             return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
@@ -298,8 +325,8 @@ fn wanted(
             ddl.node.cluster.require(MAINTAIN)?;
         }
         if !kind.grantable().has_any(privileges) {
-            let message =
-                format!("invalid privilege type {} for {}", name.to_uppercase(), format!("{kind:?}").to_lowercase());
+            let word = format!("{kind:?}").to_lowercase().replace("large", "large ");
+            let message = format!("invalid privilege type {} for {word}", name.to_uppercase());
             return Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
         }
         for column in columns.iter().map(|column| Some(normalize(column))).chain(columns.is_empty().then_some(None)) {

@@ -204,6 +204,9 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
         let place =
             if database.id == session.database_id { String::new() } else { format!(" in database {}", database.name) };
         lines.extend(all.flat_map(|object| uses_of_role(ddl, object, role.id)).map(|line| line + &place));
+        let large =
+            Box::pin(crate::objects::large_object::large_objects_naming(ddl, database.id, role.id, LISTED_MAX)).await?;
+        lines.extend(large.into_iter().map(|line| line + &place));
     }
     lines.extend(ddl.catalog().descriptor(SUPERUSER_OID).into_iter().flat_map(|own| uses_of_role(ddl, own, role.id)));
     let work = ddl.host.owned_work(&[role.id], OwnedWork::List).await?;

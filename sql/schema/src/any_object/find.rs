@@ -49,6 +49,7 @@ pub(super) async fn find(
             let (table, position) = find_statistics(ddl, name).await?;
             return Ok(ObjectAddress::new(table.id, Part::Statistics(table.statistics[position].id)));
         }
+        ObjectTarget::LargeObject(_) => return Err(SqlError::internal("a large object has no descriptor")),
         ObjectTarget::Role(name) => role_to_change(ddl, &Owner::Ident(name.clone())).await?.id,
         ObjectTarget::Cast(types) => cast_named(ddl, types).await?,
         ObjectTarget::Routine(name) => {

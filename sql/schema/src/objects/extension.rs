@@ -43,6 +43,8 @@ pub(crate) async fn create_extension(
     }
     if name == Extension::PG_STAT_STATEMENTS {
         ddl.node.cluster.require(Feature::STATEMENT_STATISTICS)?;
+    } else if name == "lo" {
+        ddl.node.cluster.require(Feature::v6("the extension lo"))?;
     } else if extension.needs_version_5 {
         ddl.node.cluster.require(NEW_EXTENSIONS)?;
     }

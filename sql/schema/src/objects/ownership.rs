@@ -17,6 +17,7 @@ use sqlparser::ast::Owner;
 use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
 use crate::objects::dependents::drop_descriptors;
+use crate::objects::large_object::{self, change_large_object, drop_large_objects, reassign_large_objects};
 
 const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint, pg_maintain or pg_read_all_settings");
 
@@ -108,6 +109,18 @@ pub(crate) async fn put_with_owner(ddl: &mut Ddl<'_>, mut object: Descriptor, ow
     ddl.put_descriptor(object).await
 }
 
+pub(crate) async fn set_large_object_owner(ddl: &mut Ddl<'_>, id: u32, owner: &Owner) -> Result<CommandTag, SqlError> {
+    role_of(ddl, owner)?;
+    let changed = change_large_object(ddl, id, |ddl, object| {
+        if !is_role(ddl, owner, object.owner) {
+            ddl.roles().require_ownership(object.securable())?;
+            large_object::set_owner(object, own_role(ddl, owner)?);
+        }
+        Ok(())
+    });
+    changed.await.and(done("ALTER LARGE OBJECT"))
+}
+
 /// The roles of REASSIGN OWNED or DROP OWNED, and the candidate objects: all databases and the current one's contents.
 async fn owners_and_objects(
     ddl: &mut Ddl<'_>,
@@ -153,6 +166,8 @@ pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owne
         }
     }
 
+    Box::pin(reassign_large_objects(ddl, &ids, new)).await?;
+
     let catalog = ddl.catalog();
     let reassigned = ddl.host.owned_work(&ids, OwnedWork::Reassign { to: new }).await?;
     for name in reassigned {
@@ -185,6 +200,10 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
         }
     }
 
+    let actor = ddl.roles();
+    let revoke_all = |acl: &mut Acl, owner| ids.iter().try_for_each(|role| revoke_from(&actor, *role, acl, owner));
+    Box::pin(drop_large_objects(ddl, &ids, revoke_all)).await?;
+
     let action = OwnedWork::Drop { database_id: ddl.activity.database_id };
     let stopped = ddl.host.owned_work(&ids, action).await?;
     for name in stopped {
@@ -196,15 +215,7 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
 /// Revokes a role's privileges on an object, if the current user granted them or owns the object.
 fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), SqlError> {
     let roles = ddl.roles();
-    let revoke_in = |acl: &mut Acl, owner: u32| -> Result<(), SqlError> {
-        let Some(items) = acl.0.as_mut().filter(|_| role != owner) else { return Ok(()) };
-        for item in items.clone() {
-            if item.grantee == role && (roles.has(owner) || roles.has(item.grantor)) {
-                revoke(items, item, owner, true)?;
-            }
-        }
-        Ok(())
-    };
+    let revoke_in = |acl: &mut Acl, owner: u32| revoke_from(&roles, role, acl, owner);
 
     if [ddl.activity.database_id, SUPERUSER_OID].contains(&object.id())
         && let Some(built_in) = object.built_in_acls_mut()
@@ -227,6 +238,17 @@ fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), Sq
             })
         }
         _ => {}
+    }
+    Ok(())
+}
+
+/// The same in one ACL.
+fn revoke_from(roles: &sql_catalog::EnabledRoles, role: u32, acl: &mut Acl, owner: u32) -> Result<(), SqlError> {
+    let Some(items) = acl.0.as_mut().filter(|_| role != owner) else { return Ok(()) };
+    for item in items.clone() {
+        if item.grantee == role && (roles.has(owner) || roles.has(item.grantor)) {
+            revoke(items, item, owner, true)?;
+        }
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_bind::tree::{Expr, Op, RoutineCall, Traits};
 use sql_catalog::Catalog;
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
 use sql_context::RunAs;
 use sql_context::memory::ClientMemory;
 use sql_error::stack::contained_async;
@@ -113,6 +113,14 @@ impl Host for Session {
 
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>> {
         Box::pin(self.recheck_policy(args))
+    }
+
+    fn call_large_object<'a>(
+        &'a mut self,
+        function: LargeObjectFunction,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, Result<Datum, SqlError>> {
+        Box::pin(super::large_objects::call(self, function, args))
     }
 
     fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>> {

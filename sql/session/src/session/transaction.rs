@@ -65,6 +65,8 @@ pub(crate) struct Open {
     pub ends_by: Option<tokio::time::Instant>,
     /// The cursors that it has declared.
     pub cursors: Cursors,
+    /// The large objects that it has opened.
+    pub large_objects: super::large_objects::Descriptors,
     /// What the contention queue knows it by; with its turn, if it has one.
     pub ticket: Option<Ticket>,
     /// Sizes the groups of pipelined statements.

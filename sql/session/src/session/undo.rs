@@ -19,6 +19,7 @@ use sql_schema::DdlState;
 
 use super::Session;
 use super::cursor::CursorMark;
+use super::large_objects::Descriptors;
 use super::prepared_names::PreparedNames;
 use super::settings::SettingsMark;
 
@@ -38,6 +39,7 @@ pub(super) struct SessionMark {
     audited: u64,
     row_changes: sql_stats::RowChanges,
     pub cursors: CursorMark,
+    large_objects: u64,
 }
 
 /// A session's state before work that may have to be repeated.
@@ -49,6 +51,7 @@ pub(super) struct AttemptMark {
     last_values: LastValues,
     random: SeededRandom,
     prepared: PreparedNames,
+    large_objects: Descriptors,
 }
 
 impl SessionMark {
@@ -67,6 +70,7 @@ impl SessionMark {
             audited: session.audit.mark(),
             row_changes,
             cursors: session.mark_cursors(),
+            large_objects: session.open.large_objects.mark(),
         }
     }
 
@@ -92,6 +96,7 @@ impl SessionMark {
     /// Undoes all since the mark, apart from writes and table locks.
     async fn restore(&self, session: &mut Session) {
         session.take_cursors_back_to(self.cursors);
+        session.open.large_objects.close_since(self.large_objects);
         session.audit.log_rollback(self.audited);
         session.activity.statistics.lock().changes.clone_from(&self.row_changes);
         session.advisory_locks.roll_back_to(self.advisory_locks).await;
@@ -121,6 +126,7 @@ impl AttemptMark {
             last_values: session.sequences.last_values(),
             random: session.activity.seeded_random.clone(),
             prepared: session.prepared.clone(),
+            large_objects: session.open.large_objects.clone(),
         }
     }
 
@@ -156,6 +162,7 @@ impl AttemptMark {
         session.sequences.restore_last_values(&self.last_values);
         session.activity.seeded_random.restore(&self.random);
         session.prepared.restore(&self.prepared, &session.activity);
+        session.open.large_objects.clone_from(&self.large_objects);
         true
     }
 }

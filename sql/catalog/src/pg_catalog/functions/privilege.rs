@@ -115,6 +115,21 @@ fn on_parameter(context: &Context, arguments: &[Datum]) -> Answer {
     on_built_in(context, &roles, &[parameter], ObjectKind::Parameter, &arguments[1])
 }
 
+/// Answers a call such as `has_largeobject_privilege`, for an object that is not in the catalog.
+///
+/// # Errors
+/// For an unknown role or privilege.
+pub fn has_privilege_on(
+    context: &Context,
+    arguments: &[Datum],
+    kind: ObjectKind,
+    object: Option<Securable<'_>>,
+) -> Answer {
+    let (roles, arguments) = asker(context, arguments, 2)?;
+    let answer = has_one(&roles, object.as_slice(), kind, &arguments[1])?;
+    Ok(object.map_or(Datum::Null, |_| answer))
+}
+
 /// Whom a call is about, and the `own` other arguments.
 fn asker<'a>(context: &Context, arguments: &'a [Datum], own: usize) -> Result<(EnabledRoles, &'a [Datum]), SqlError> {
     let (given, rest) = arguments.split_at(arguments.len() - own);

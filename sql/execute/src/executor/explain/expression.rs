@@ -115,6 +115,7 @@ impl Printer<'_, '_> {
             Op::Routine(called) => call(&called.routine.name),
             Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Size(function)) => call(function.name()),
+            Op::Effect(Effect::LargeObject(function)) => call(function.name()),
             Op::Effect(Effect::Statistic(function)) => call(function.name()),
             Op::Effect(Effect::Transaction(function)) => call(function.name()),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),

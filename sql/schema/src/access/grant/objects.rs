@@ -23,6 +23,7 @@ const INVALID_NAME: &str = "42602";
 pub(super) enum Target {
     Descriptor(u32),
     BuiltIn(BuiltIn),
+    LargeObject(u32),
 }
 
 pub(super) fn find_targets(
@@ -37,6 +38,7 @@ pub(super) fn find_targets(
         }
         GrantObjects::Named(names) => names.iter().map(|name| named_object(ddl, class, name)).collect(),
         GrantObjects::Routines(names) => names.iter().map(|name| routine(ddl, name)).collect(),
+        GrantObjects::LargeObjects(ids) => Ok(ids.iter().copied().map(Target::LargeObject).collect()),
         GrantObjects::InSchemas(schemas) => {
             let mut all = Vec::new();
             for schema in schemas {

@@ -125,7 +125,9 @@ impl Session {
 /// The named tables that still exist, with their partitions. Without names, all tables of the database.
 fn tables_of(named: &[Maintained], catalog: &Catalog, view: &SessionView) -> Vec<Arc<Table>> {
     if named.is_empty() {
-        let is_here = |id| catalog.schema_by_id(id).is_some_and(|schema| schema.database_id == view.database_id);
+        let is_here = |id| {
+            catalog.schema_by_id(id).is_some_and(|schema| schema.database_id == view.database_id && !schema.is_hidden())
+        };
         return catalog.tables().filter(|table| is_here(table.schema_id)).cloned().collect();
     }
 

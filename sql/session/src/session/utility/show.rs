@@ -202,7 +202,7 @@ impl Session {
     fn objects(&self, what: &str, table: Option<&ast::ObjectName>) -> Result<Vec<Row>, SqlError> {
         let running = self.running(Arc::from([]));
         let (catalog, database) = (&running.catalog, running.view.database_id);
-        let schemas = || catalog.schemas().filter(move |schema| schema.database_id == database);
+        let schemas = || catalog.schemas().filter(move |schema| schema.database_id == database && !schema.is_hidden());
         let owner = |id: u32| Datum::Text(catalog.role_name(id));
         Ok(match what {
             "databases" => {
