@@ -118,6 +118,9 @@ impl Feature {
     /// Older nodes would commit a transaction instead of preparing it, and abort a prepared one for lack of heartbeats.
     pub const PREPARED_TRANSACTIONS: Feature = Feature { name: "PREPARE TRANSACTION", since: ClusterVersion(5) };
 
+    /// Older nodes can read neither an event trigger nor the result type of its function.
+    pub const EVENT_TRIGGERS: Feature = Feature::v6("an event trigger or its function");
+
     /// A kind of catalog object, or an option of one, that nodes before version 5 cannot read or would drop from its
     /// descriptor. `name` describes it in the error message.
     pub const fn catalog_v5(name: &'static str) -> Feature {

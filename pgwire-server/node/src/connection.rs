@@ -203,6 +203,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Handles messages until the client leaves or the connection fails.
     async fn run(&mut self) -> Result<(), WireError> {
         startup::welcome(&mut self.framed, &self.session);
+        if let Err(error) = Box::pin(self.fire_login_triggers()).await {
+            self.send_notices();
+            return self.end_with(&error).await;
+        }
         self.ready().await?;
         let (mut slice, mut was_sent_ahead) = (TimeSlice::begin(), false);
         while let Some(message) = self.next_message().await? {
@@ -243,6 +247,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             sql::cpu::pause().await;
         }
         Ok(())
+    }
+
+    async fn fire_login_triggers(&mut self) -> Result<(), SqlError> {
+        let cancel = self.begin_cancellable();
+        let result =
+            watched(&mut self.framed, &cancel, std::pin::pin!(self.session.fire_login_triggers(&cancel))).await;
+        self.end_cancellable();
+        result
     }
 
     /// The span for handling a message, within the trace of its statement.

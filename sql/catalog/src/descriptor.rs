@@ -14,6 +14,7 @@ mod cast;
 mod column;
 mod constraint;
 mod deep_jsonb;
+mod event_trigger;
 mod functions;
 mod header;
 mod hierarchy;
@@ -47,6 +48,7 @@ pub use built_in_acl::{BuiltIn, BuiltInAcls};
 pub use cast::{CastDescriptor, UserCast};
 pub use column::{ColumnDescriptor, Identity};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
+pub use event_trigger::{DdlEvent, EventTriggerDescriptor};
 pub use header::{CatalogObject, Header, HeaderMut, Kind, Parent};
 pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
@@ -107,6 +109,9 @@ pub enum Descriptor {
     /// An extension.
     #[serde(rename = "extension")]
     Extension(ExtensionDescriptor),
+    /// An event trigger.
+    #[serde(rename = "event_trigger")]
+    EventTrigger(EventTriggerDescriptor),
     /// A cast. It is stored as a routine.
     #[serde(skip)]
     Cast(CastDescriptor),
@@ -168,6 +173,7 @@ variants! {
     Routine(RoutineDescriptor),
     Extension(ExtensionDescriptor),
     Cast(CastDescriptor),
+    EventTrigger(EventTriggerDescriptor),
 }
 
 impl Serialize for Descriptor {

@@ -118,6 +118,7 @@ pub use descriptor::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
 pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
+pub use descriptor::{DdlEvent, EventTriggerDescriptor};
 pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody, UserCast,

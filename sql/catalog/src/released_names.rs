@@ -92,6 +92,11 @@ impl Catalog {
             return false;
         }
 
+        // Version 5 lists this name but never resolved it, and no column can have the built-in type.
+        if name == sql_types::PgType::EventTrigger.typname() {
+            return true;
+        }
+
         let element = name.strip_prefix('_').unwrap_or(name);
         let release =
             self.lookup_path(session).iter().find_map(named).and_then(|ty| ReleasedNames::at(ty.named_at_version));

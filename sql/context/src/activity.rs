@@ -113,6 +113,8 @@ pub struct State {
     pub trigger_depth: u16,
     /// The authentication method and identity, as `system_user` gives them; `None` for a trusted client.
     pub system_user: Option<String>,
+    /// The event of the innermost event trigger that runs.
+    pub trigger_event: Option<std::sync::Arc<crate::TriggerEvent>>,
 }
 
 /// An encrypted connection, as `pg_stat_ssl` shows it.

@@ -18,6 +18,7 @@ mod seeded_random;
 pub mod settings;
 pub mod share;
 pub mod timeouts;
+mod trigger_event;
 mod user;
 mod view;
 
@@ -30,5 +31,6 @@ pub use run_as::RunAs;
 pub use seeded_random::SeededRandom;
 pub use settings::PostgresVersion;
 pub use timeouts::{Deadline, Timeouts};
+pub use trigger_event::TriggerEvent;
 pub use user::{Restriction, User, Users};
 pub use view::{AskedSettings, RowIds, SessionBase, SessionView};

@@ -33,6 +33,8 @@ pub enum Invocation {
     NextRows(Arc<RoutineCall>, Vec<Datum>, Continuation),
     /// The function of a trigger.
     Trigger(TriggerCall),
+    /// The function of an event trigger, by its OID.
+    EventTrigger(u32, Arc<sql_context::TriggerEvent>),
     /// The changes that `set_config` has requested.
     Settings,
     /// See [`sql_bind::tree::Effect::CurrentPolicy`], whose arguments these are. Gives a row if the policies hold.

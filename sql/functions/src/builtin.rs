@@ -21,6 +21,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         template::register,
         system::register,
         crate::partition_tree::register,
+        crate::event_triggers::register,
         regions::register,
         imported_statistics::register,
         crate::sort_keys::register,

@@ -21,6 +21,7 @@ mod crosstab;
 mod degrees;
 mod digest;
 mod enums;
+mod event_triggers;
 mod extensions;
 mod extract;
 mod format;

@@ -4,9 +4,10 @@ use sqlparser::ast;
 
 use crate::dml::{Body, Command};
 use crate::{
-    AccessStatement, BackupAction, ChannelStatement, ConnectionAction, CursorStatement, GrantClauses, JobAction,
-    NamedPart, ObjectClass, ObjectStatement, ObjectTarget, RoutineStatement, ScheduleStatement, SchemaObjectStatement,
-    SessionsStatement, StatementKind, StatisticsStatement, TableStatement, TwoPhaseAction, TypeStatement,
+    AccessStatement, BackupAction, ChannelStatement, ConnectionAction, CursorStatement, EventTriggerStatement,
+    GrantClauses, JobAction, NamedPart, ObjectClass, ObjectStatement, ObjectTarget, RoutineStatement,
+    ScheduleStatement, SchemaObjectStatement, SessionsStatement, StatementKind, StatisticsStatement, TableStatement,
+    TwoPhaseAction, TypeStatement,
 };
 
 impl StatementKind {
@@ -38,6 +39,7 @@ impl StatementKind {
             Kind::Deallocate { .. } => "DEALLOCATE",
             Kind::Explain(_) => "EXPLAIN",
             Kind::Do { .. } => "DO",
+            Kind::Login => "LOGIN",
             Kind::Cursor(CursorStatement::Declare { .. }) => "DECLARE CURSOR",
             Kind::Cursor(CursorStatement::Fetch { is_move: true, .. }) => "MOVE",
             Kind::Cursor(CursorStatement::Fetch { .. }) => "FETCH",
@@ -152,6 +154,8 @@ fn of_object(statement: &ObjectStatement) -> String {
         ObjectStatement::Access(statement) => of_access(statement),
         ObjectStatement::Comment { .. } => "COMMENT",
         ObjectStatement::AlterSequence { .. } => "ALTER SEQUENCE",
+        ObjectStatement::EventTrigger(EventTriggerStatement::Create { .. }) => "CREATE EVENT TRIGGER",
+        ObjectStatement::EventTrigger(EventTriggerStatement::SetFiring { .. }) => "ALTER EVENT TRIGGER",
         ObjectStatement::SetLargeObjectOwner { .. } => "ALTER LARGE OBJECT",
         ObjectStatement::CreateDatabase { .. } => "CREATE DATABASE",
         ObjectStatement::AlterRegions { .. }

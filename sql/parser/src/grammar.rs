@@ -23,6 +23,7 @@ mod cursor;
 mod definition;
 mod dialect;
 mod dml;
+mod event_trigger;
 mod expression;
 mod from;
 mod jobs;

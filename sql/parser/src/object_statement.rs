@@ -37,6 +37,8 @@ pub enum ObjectStatement {
     SchemaObject(ObjectClass, SchemaObjectStatement),
     /// `ALTER DATABASE name REFRESH COLLATION VERSION`.
     RefreshCollationVersion(Ident),
+    /// About event triggers.
+    EventTrigger(crate::EventTriggerStatement),
     /// `ALTER LARGE OBJECT oid OWNER TO owner`.
     SetLargeObjectOwner { id: u32, owner: Owner },
     /// About roles, privileges and policies.

@@ -135,6 +135,7 @@ impl Statement {
             Kind::Copy(copy) => of_copy(copy),
             Kind::Explain(explain) => of_explain(explain),
             Kind::Cursor(cursor) => of_cursor(cursor),
+            Kind::Login => Properties { is_counted: false, is_traced: false, ..PLAIN },
             Kind::Do { .. } => {
                 let right = Some(Right::Language("plpgsql"));
                 Properties { runs_procedure: true, keeps_constants: true, right, ..LOOKUP }

@@ -99,6 +99,8 @@ pub enum StatementKind {
     Object(Box<crate::ObjectStatement>),
     /// `DO 'body'`, in PL/pgSQL.
     Do { body: String },
+    /// Fires the event triggers for `login`. It has no syntax.
+    Login,
     /// BACKUP, RESTORE, SHOW BACKUP or SHOW BACKUPS.
     Backup(Box<crate::backup_statement::BackupStatement>),
     /// DECLARE, FETCH, MOVE or CLOSE.
@@ -291,6 +293,11 @@ impl Statement {
             fingerprint: 0,
             hold: None,
         }
+    }
+
+    /// The statement that a session begins with if its database has event triggers for `login`.
+    pub fn login() -> Self {
+        Statement { kind: Arc::new(Deep::new(0, StatementKind::Login)), ..Statement::empty() }
     }
 
     /// A statement within another: what PREPARE prepares, what EXPLAIN explains.

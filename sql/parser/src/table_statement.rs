@@ -74,6 +74,8 @@ pub struct NewRelation {
     pub is_temporary: bool,
     /// UNLOGGED.
     pub is_unlogged: bool,
+    /// The statement is SELECT INTO.
+    pub is_select_into: bool,
     /// ON COMMIT.
     pub on_commit: Option<OnCommit>,
     /// LOCALITY.

@@ -21,6 +21,7 @@ mod deparse;
 mod functions;
 pub mod legacy;
 mod object_description;
+mod object_identity;
 mod printer;
 mod row_cache;
 mod rows;
@@ -30,6 +31,7 @@ pub use define::partition::bound as partition_bound;
 pub use define::table::create_statement;
 pub use functions::print;
 pub use object_description::describe_object;
+pub use object_identity::{ObjectIdentity, identify, objects_of};
 pub use printer::Printer;
 pub use row_cache::{CachedRows, RowCache};
 pub use rows::{

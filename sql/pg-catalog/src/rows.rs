@@ -11,6 +11,7 @@ mod comment;
 mod constraint;
 mod counters;
 mod depend;
+mod event_trigger;
 mod extension;
 mod hierarchy;
 mod index;
@@ -31,8 +32,7 @@ mod time_zones;
 mod user_types;
 mod view_action;
 
-pub(crate) use attribute::default_id;
-use attribute::has_default;
+pub(crate) use attribute::{default_id, has_default};
 pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_ssl};
 pub use counters::ObjectCounts;
 pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
@@ -195,6 +195,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_policy" => roles::pg_policy,
         "pg_policies" => roles::pg_policies,
         "pg_proc" => routine::pg_proc,
+        "pg_event_trigger" => event_trigger::pg_event_trigger,
         "pg_extension" => routine::pg_extension,
         "pg_available_extensions" => routine::pg_available_extensions,
         "pg_available_extension_versions" => routine::pg_available_extension_versions,

@@ -19,6 +19,7 @@ mod rebuild;
 mod scan;
 mod spans;
 pub(crate) mod state;
+mod translate;
 mod trial;
 mod validate;
 

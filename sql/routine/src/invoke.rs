@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_catalog::pg_catalog::LargeObjectFunction;
 use sql_catalog::{Language, Privileges, RoutineDescriptor};
-use sql_context::RunAs;
+use sql_context::{RunAs, TriggerEvent};
 use sql_error::stack::level_async;
 use sql_error::{SqlError, code};
 use sql_execute::dml::error_detail::redaction_for;
@@ -146,6 +146,19 @@ pub fn run_do<'a, H: Host>(host: &'a mut H, text: &'a str) -> BoxFuture<'a, Resu
     })
 }
 
+/// Executes the function of an event trigger.
+///
+/// # Errors
+/// Those of the function.
+pub async fn run_event_trigger<H: Host>(host: &mut H, function: u32, event: Arc<TriggerEvent>) -> Result<(), SqlError> {
+    let activity = host.state().session.activity.clone();
+    let outer = activity.state.lock().trigger_event.replace(event.clone());
+    let checks = host.postponed_checks().open();
+    let result = invoke(host, Invocation::EventTrigger(function, event)).await.map(drop);
+    activity.state.lock().trigger_event = outer;
+    close(checks, result).await
+}
+
 /// Executes a routine outside of any statement.
 pub fn run_call<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
     invoke(host, invocation)
@@ -218,8 +231,8 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 let role = host.state().session.user().id;
                 (call.routine.clone(), if call.is_for_index { Usage::Index { role } } else { Usage::Call })
             }
+            Invocation::EventTrigger(id, _) => (catalog.routine(*id).ok_or_else(dropped)?.clone(), Usage::Call),
             Invocation::Trigger(call) => {
-                let dropped = || SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped");
                 let routine = catalog.routine(call.table.triggers[call.place].function).ok_or_else(dropped)?;
                 (
                     routine.clone(),
@@ -259,6 +272,10 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
         }
         values
     })))
+}
+
+fn dropped() -> SqlError {
+    SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped")
 }
 
 async fn call_large_object<H: Host>(
@@ -305,6 +322,7 @@ async fn run_body<H: Host>(
             host.state().session.activity.state.lock().trigger_depth -= 1;
             values
         }
+        Invocation::EventTrigger(_, event) => plpgsql::run_event_trigger(host, invoke, body, routine, &event).await,
         Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::LargeObject(..) => {
             Err(SqlError::internal("the invocation has no routine"))
         }

@@ -38,7 +38,7 @@ mod values;
 pub use body::StatementPlan;
 pub use call_stack::CallStack;
 pub use host::{Host, HostState, TransactionEnd, VariableScope};
-pub use invoke::{run_call, run_do, serve, serve_alteration};
+pub use invoke::{run_call, run_do, run_event_trigger, serve, serve_alteration};
 pub use result::{Fetch, StatementResult};
 pub use timing::CallTime;
 pub use validate::{check_body, check_strings};

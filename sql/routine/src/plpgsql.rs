@@ -145,6 +145,21 @@ pub(crate) async fn run_trigger<H: Host>(
     interpreter.run().await
 }
 
+/// Executes the function of an event trigger.
+pub(crate) async fn run_event_trigger<H: Host>(
+    host: &mut H,
+    invoke: Invoke<H::Plan>,
+    body: &Body<H::Plan>,
+    routine: &RoutineDescriptor,
+    event: &sql_context::TriggerEvent,
+) -> Result<KeptRows, SqlError> {
+    let mut interpreter = Interpreter::new(host, invoke, body, Some(routine), PgType::Void.into())?;
+    for (name, value) in [("tg_event", event.name), ("tg_tag", &*event.tag)] {
+        interpreter.frame.declare(Some(&routine.name), name, PgType::Text, value.into());
+    }
+    interpreter.run().await
+}
+
 /// Builds TG_ARGV, whose lower bound is zero.
 fn trigger_arguments(texts: Vec<Datum>) -> Result<Datum, SqlError> {
     if texts.is_empty() {

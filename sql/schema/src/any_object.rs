@@ -50,6 +50,7 @@ pub(crate) async fn comment(
         found => found?,
     };
 
+    ddl.record.subject = Some(address);
     let mut object = object_to_change(ddl, address.descriptor).await?;
     match &mut object {
         Descriptor::Table(table) => table.set_comment(table_part(address.part)?, text.as_deref()),
@@ -63,7 +64,9 @@ pub(crate) async fn alter_object(
     target: &ObjectTarget,
     change: &HeaderChange,
 ) -> Result<CommandTag, SqlError> {
-    let id = find(ddl, target, Action::Alter(change)).await?.descriptor;
+    let address = find(ddl, target, Action::Alter(change)).await?;
+    let id = address.descriptor;
+    ddl.record.subject = Some(address);
     if !alter::is_harmless(ddl, id, change) {
         let object = object_to_change(ddl, id).await?;
         alter::change_header(ddl, object, change).await?;

@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use shortcuts::Shortcut;
-use sql_catalog::{Catalog, LockMode, Table, TableDescriptor};
+use sql_catalog::{Catalog, DdlEvent, LockMode, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_storage::out_of_line::whole_bytes;
@@ -177,6 +177,11 @@ pub(crate) async fn put_with_row_work(
 
 /// Compares the table with `source`. If its rows must be rewritten, all of its indexes get new key spans.
 async fn plan(ddl: &mut Ddl<'_>, source: &Table, mapping: RowMapping) -> Result<ChangePlan, SqlError> {
+    if mapping.needs_rewrite() && source.kind().has_storage() && !source.is_partitioned() {
+        let event = sql_context::TriggerEvent { rewrite: Some((source.id, mapping.reasons())), ..Default::default() };
+        Box::pin(ddl.fire(DdlEvent::TableRewrite, event)).await?;
+    }
+
     let target = ddl.table_by_id(source.id).ok_or_else(|| SqlError::internal("an altered table has vanished"))?;
     let mut target = target.descriptor().clone();
 
@@ -261,6 +266,9 @@ async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result
     };
     match (possible, online) {
         (Ok(()), Online::Requested) => Ok(true),
+        (Ok(()), _) if ddl.has_triggers(&[DdlEvent::TableRewrite, DdlEvent::SqlDrop, DdlEvent::DdlCommandEnd]) => {
+            Ok(false)
+        }
         (Ok(()), _) => is_large(ddl, &table).await,
         (Err(reason), Online::Requested) => {
             ddl.warning(reason.detail(format!("Table \"{}\" is locked until the transaction ends.", table.name)));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind, Tree};
+use sql_catalog::dependency::ObjectAddress;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
@@ -58,6 +59,24 @@ pub struct Ddl<'a> {
     pub(crate) locked: BTreeMap<u32, LockMode>,
     /// The OID of the role that builds indexes in place of their table's owner.
     pub(crate) index_builder: Option<u32>,
+    pub(crate) record: EventRecord,
+}
+
+/// What event triggers need to know and a comparison of the catalogs before and after the statement cannot give.
+#[derive(Default)]
+pub(crate) struct EventRecord {
+    /// The statement's command tag, if event triggers may fire for it.
+    pub tag: Option<String>,
+    /// The object that COMMENT or a common action of ALTER has named.
+    pub subject: Option<ObjectAddress>,
+    /// The OIDs of the descriptors that it has written, in order.
+    pub written: Vec<u32>,
+    /// The objects that it was asked to drop.
+    pub drop_targets: BTreeSet<ObjectAddress>,
+    /// The objects that only CASCADE has dropped.
+    pub cascaded: BTreeSet<ObjectAddress>,
+    /// The catalog as it will be after the statement's job.
+    pub planned: Option<Arc<Catalog>>,
 }
 
 impl<'a> Ddl<'a> {
@@ -71,6 +90,7 @@ impl<'a> Ddl<'a> {
             lock_mode: LockMode::AccessExclusive,
             locked: BTreeMap::new(),
             index_builder: None,
+            record: EventRecord::default(),
         }
     }
 

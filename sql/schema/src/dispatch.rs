@@ -50,7 +50,7 @@ use crate::types::user_type::run_type_statement;
 ///
 /// # Errors
 /// 0A000 if it is not supported DDL, and the errors of the statement.
-pub async fn execute(
+pub(crate) async fn execute(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
     kind: &StatementKind,
@@ -208,6 +208,7 @@ async fn run_object_statement(
         ObjectStatement::SchemaObject(class, about) => {
             Box::pin(crate::types::schema_object::run(ddl, statement, *class, about)).await
         }
+        ObjectStatement::EventTrigger(about) => Box::pin(crate::routines::event_trigger::run(ddl, about)).await,
         ObjectStatement::SetLargeObjectOwner { id, owner } => {
             Box::pin(crate::objects::ownership::set_large_object_owner(ddl, *id, owner)).await
         }

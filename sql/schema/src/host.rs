@@ -29,6 +29,17 @@ pub struct SubmittedJob {
     pub(crate) lock_mode: sql_catalog::LockMode,
 }
 
+/// How far a client's statement has got, if it takes several transactions.
+#[derive(Default)]
+pub struct EventProgress {
+    /// `ddl_command_start` has fired in a transaction that has committed.
+    pub has_started: bool,
+    /// The statement's command tag and its end event, while its job runs.
+    pub pending: Option<(String, sql_context::TriggerEvent)>,
+    /// The same once the job has succeeded. Executing the statement then only fires the triggers.
+    pub finished: Option<(String, sql_context::TriggerEvent)>,
+}
+
 /// An action on the backup schedules and unfinished jobs of roles.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum OwnedWork {
@@ -110,6 +121,19 @@ pub trait Host: Send + Sync {
 
     /// Runs the statement again in a new transaction, once this one has committed. REQUIRES: [`Host::may_run_jobs`].
     fn repeat_after_commit(&mut self);
+
+    /// Whether the statement has left work to a job, or is going to be repeated.
+    fn continues_after_commit(&self) -> bool;
+
+    /// The progress of the client's statement; `None` within a routine.
+    fn event_progress(&mut self) -> Option<&mut EventProgress>;
+
+    /// Calls the functions of event triggers, by their OIDs.
+    fn run_event_triggers(
+        &mut self,
+        functions: Vec<u32>,
+        event: sql_context::TriggerEvent,
+    ) -> BoxFuture<'_, Result<(), SqlError>>;
 
     /// Reports a warning.
     fn warning(&mut self, warning: SqlError);

@@ -3,6 +3,7 @@
 pub(crate) mod aggregate;
 pub(crate) mod attributes;
 pub(crate) mod cast;
+pub(crate) mod event_trigger;
 pub(crate) mod operator;
 pub(crate) mod routine;
 pub(crate) mod standard_body;

@@ -11,6 +11,7 @@ mod copy;
 mod cursor;
 mod custom_plans;
 mod detached;
+mod event_triggers;
 mod execute;
 mod flows;
 mod function_call;
@@ -196,6 +197,8 @@ pub struct Session {
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
     /// Whether the running statement continues in another transaction.
     repeats_statement: bool,
+    /// Which event triggers have fired for the statement in hand.
+    event_progress: Option<Box<sql_schema::EventProgress>>,
     /// The job of the current BACKUP or RESTORE.
     created_job: Option<utility::backup::CreatedJob>,
     /// The running statement, if its duration may have to be logged.
@@ -248,6 +251,7 @@ impl Session {
             is_in_implicit_block: false,
             schema_jobs: None,
             repeats_statement: false,
+            event_progress: None,
             created_job: None,
             timed_statement: None,
             tracker: tracking::Tracker::default(),

@@ -20,6 +20,7 @@ mod depth;
 mod distributed;
 mod early_stops;
 mod encryption;
+mod event_triggers;
 mod execution_modes;
 mod flows;
 mod foreign_key_plans;

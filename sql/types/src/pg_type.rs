@@ -195,6 +195,7 @@ pg_types! {
     Void, VoidArray: "void", 2278, 0x7fff_ff01, 4, 'P';
     Unknown, UnknownArray: "unknown", 705, 0x7fff_ff02, -2, 'X';
     Trigger, TriggerArray: "trigger", 2279, 0x7fff_ff03, 4, 'P';
+    EventTrigger, EventTriggerArray: "event_trigger", 3838, 0x7fff_ff06, 4, 'P';
     AnyElement, AnyElementArray: "anyelement", 2283, 0x7fff_ff04, 4, 'P';
     AnyArray, AnyArrayArray: "anyarray", 2277, 0x7fff_ff05, -1, 'P';
     AnyType, AnyTypeArray: "any", 2276, 0x7fff_ff10, 4, 'P';
@@ -361,7 +362,7 @@ impl PgType {
     /// Whether only the declaration of a routine may name it: there are no values of it.
     pub const fn has_no_values(self) -> bool {
         let scalar = if let Some(element) = self.element() { element } else { self };
-        scalar.is_polymorphic() || matches!(scalar, PgType::Trigger | PgType::AnyType)
+        scalar.is_polymorphic() || matches!(scalar, PgType::Trigger | PgType::EventTrigger | PgType::AnyType)
     }
 
     /// Whether it stands for a type that the arguments of each call determine.

@@ -357,7 +357,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn routine_call(&mut self, candidate: Candidate, args: Vec<Argument>) -> Result<Expr> {
-        if candidate.0.is_trigger() {
+        if candidate.0.is_trigger() || candidate.0.result.pg_type() == PgType::EventTrigger {
             return fail(code::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers");
         }
         if candidate.0.aggregate.is_some() {

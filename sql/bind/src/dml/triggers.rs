@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{BuiltInTrigger, Command, Firing, Table, TriggerDescriptor};
+use sql_catalog::{BuiltInTrigger, Command, Table, TriggerDescriptor};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 
@@ -31,12 +31,7 @@ impl BoundTriggers {
     ) -> Result<Self, SqlError> {
         let fires = |(_, trigger): &(usize, &TriggerDescriptor)| {
             let is_set = || assigned.iter().any(|at| trigger.columns.contains(&table.columns[*at].id));
-            let is_enabled = match trigger.firing {
-                Firing::Origin => !context.session.is_replica(),
-                Firing::Replica => context.session.is_replica(),
-                other => other == Firing::Always,
-            };
-            is_enabled
+            trigger.firing.fires_in(context.session)
                 && trigger.events.contains(&event)
                 && (event != Command::Update || trigger.columns.is_empty() || is_set())
         };

@@ -102,6 +102,32 @@ pub enum Firing {
     Disabled,
 }
 
+impl Firing {
+    /// The value that `DISABLE` or `ENABLE [REPLICA | ALWAYS]` sets, given in lower case.
+    pub fn of_words(words: &str) -> Firing {
+        match words {
+            "disable" => Firing::Disabled,
+            "enable replica" => Firing::Replica,
+            "enable always" => Firing::Always,
+            _ => Firing::Origin,
+        }
+    }
+
+    /// Whether the trigger fires in a session.
+    pub fn fires_in(self, session: &sql_context::SessionView) -> bool {
+        match self {
+            Firing::Origin => !session.is_replica(),
+            Firing::Replica => session.is_replica(),
+            other => other == Firing::Always,
+        }
+    }
+
+    /// Its letter in system tables.
+    pub fn code(self) -> char {
+        ['O', 'R', 'A', 'D'][self as usize]
+    }
+}
+
 /// Row-level security of a table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RowSecurity {

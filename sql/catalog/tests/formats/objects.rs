@@ -48,6 +48,7 @@ fn descriptors() {
             Routine(routine(golden)),
             Extension(golden.json("ExtensionDescriptor", extension)),
     Cast(cast()),
+            EventTrigger(event_trigger(golden)),
         };
     golden.json_variants(descriptors);
 }
@@ -127,6 +128,22 @@ fn a_cast_is_decoded_from_the_operator_that_stores_it() {
 
     assert!(stored.starts_with(r#"{"routine":{"id":1,"schema_id":2,"name":"::","#), "{stored}");
     assert_eq!(serde_json::from_str::<Descriptor>(&stored).unwrap(), Descriptor::Cast(cast()));
+}
+
+fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {
+    golden.json_variants(variants!(DdlEvent: DdlCommandStart, DdlCommandEnd, SqlDrop, TableRewrite, Login));
+    let trigger = EventTriggerDescriptor {
+        id: 1,
+        database_id: 2,
+        name: "watch".into(),
+        owner: 10,
+        event: DdlEvent::SqlDrop,
+        tags: vec!["DROP TABLE".into()],
+        function: 3,
+        firing: Firing::Always,
+        comment: comment(),
+    };
+    golden.json("EventTriggerDescriptor", trigger)
 }
 
 fn cast() -> CastDescriptor {

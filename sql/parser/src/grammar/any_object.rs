@@ -21,6 +21,7 @@ const NAMED_KINDS: &[NamedKind] = &[
     NamedKind { words: "collation", is_qualified: true, actions: ALL_ACTIONS },
     NamedKind { words: "database", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "domain", is_qualified: true, actions: ALL_ACTIONS },
+    NamedKind { words: "event trigger", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "extension", is_qualified: false, actions: &["set schema"] },
     NamedKind { words: "schema", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "text search configuration", is_qualified: true, actions: ALL_ACTIONS },

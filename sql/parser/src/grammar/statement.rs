@@ -13,7 +13,7 @@ use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatem
 const ABSENT_COMMANDS: [&str; 3] = ["import foreign schema", "load", "security label"];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 25] = [
+const OBJECTS: [&str; 24] = [
     "access method",
     "aggregate",
     "cast",
@@ -21,7 +21,6 @@ const OBJECTS: [&str; 25] = [
     "conversion",
     "database",
     "default conversion",
-    "event trigger",
     "extension",
     "foreign data wrapper",
     "foreign table",
@@ -135,6 +134,7 @@ impl Grammar<'_, '_> {
             "statistics" => self.create_statistics().map(statistics),
             "policy" => self.create_policy().map(access),
             "extension" => self.create_extension().map(routine),
+            "event" => self.create_event_trigger().map(object),
             _ => self.absent_object("CREATE "),
         }
     }
@@ -166,6 +166,7 @@ impl Grammar<'_, '_> {
             "trigger" | "policy" => self.alter_part().map(object),
             "statistics" => self.alter_statistics().map(statistics),
             "large" => self.alter_large_object().map(object),
+            "event" => self.alter_event_trigger().map(object),
             _ => self.absent_object("ALTER "),
         }
     }

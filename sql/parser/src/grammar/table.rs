@@ -52,6 +52,7 @@ impl Grammar<'_, '_> {
     pub(super) fn new_relation(&mut self, is_temporary: bool) -> Result<NewRelation> {
         let (if_not_exists, name) = (self.if_not_exists()?, self.qualified_name()?);
         Ok(NewRelation {
+            is_select_into: false,
             name,
             columns: Vec::new(),
             if_not_exists,

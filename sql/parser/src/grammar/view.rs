@@ -113,6 +113,7 @@ pub(super) fn select_into(mut statement: Preparable) -> StatementKind {
         if_not_exists: false,
         is_temporary,
         is_unlogged,
+        is_select_into: true,
         on_commit: None,
         locality: None,
         options: Vec::new(),

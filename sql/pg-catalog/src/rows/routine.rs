@@ -126,7 +126,7 @@ pub(super) fn pg_trigger(table: &SystemTable, context: &Context, selection: &Sel
                         + if trigger.is_instead { 64 } else { 2 * usize::from(trigger.is_before) }
                         + events,
                 ),
-                char(['O', 'R', 'A', 'D'][trigger.firing as usize]),
+                char(trigger.firing.code()),
                 int2(trigger.arguments.len()),
                 Datum::vector(PgType::Int2, trigger.columns.iter().map(|id| int2(*id as usize)).collect()),
                 Datum::Bytea(trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect()),

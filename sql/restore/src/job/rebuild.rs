@@ -133,9 +133,7 @@ impl Rebuild<'_> {
                     slice.give_way().await;
                     let whole = large_values.complete(key, value).await?;
                     let mut row = decode_row(&stored, whole.as_deref().unwrap_or(value))?;
-                    for (column, value) in table.columns.iter().zip(&mut row) {
-                        attempt.plan.ids.translate(value, column.ty);
-                    }
+                    super::translate::translate_row(attempt, &table, &mut row)?;
                     refolder.convert(&mut row)?;
                     if let Some(generator) = &mut generator {
                         generator.fill(&mut row).await?;

@@ -56,7 +56,7 @@ pub(crate) fn check_return(program: &Program, routine: &RoutineDescriptor) -> Re
     let kind = match routine.result.pg_type() {
         _ if routine.returns_set => "returning set",
         _ if routine.parameters.iter().any(|parameter| parameter.mode.is_output()) => "with OUT parameters",
-        PgType::Void => "returning void",
+        PgType::Void | PgType::EventTrigger => "returning void",
         _ => return value.map(drop).ok_or_else(|| SqlError::syntax("missing expression at or near \";\"")),
     };
     match value {

@@ -71,6 +71,7 @@ pub(super) async fn submit(
         ddl.put_table(table).await?;
     }
 
+    ddl.record.planned = Some(after);
     ddl.host.wait_after_commit(SubmittedJob {
         id,
         sequences: dependencies.sequences,

@@ -41,6 +41,9 @@ impl Ddl<'_> {
         self.clear_if_gated(&mut descriptor, array_dimensions::STORED, array_dimensions::clear);
         self.clear_if_gated(&mut descriptor, field_names::STORED, field_names::clear);
 
+        if matches!(&descriptor, Descriptor::Routine(routine) if routine.result.pg_type() == PgType::EventTrigger) {
+            self.node.cluster.require(Feature::EVENT_TRIGGERS)?;
+        }
         if let Descriptor::Role(role) = &mut descriptor {
             role_limits::check_write(self, role)?;
         }
@@ -88,6 +91,7 @@ impl Ddl<'_> {
         }
         let (id, schema_id) = (descriptor.id(), descriptor.schema_id());
         Box::pin(state.writer.put(&transaction, descriptor)).await?;
+        self.record.written.push(id);
         self.note_if_temporary(id, schema_id);
 
         if !self.planned_tables.contains(&id) {

@@ -31,6 +31,8 @@ const LISTED_MAX: usize = 100;
 pub(crate) async fn drop_objects(ddl: &mut Ddl<'_>, targets: &[ObjectAddress], cascade: bool) -> Result<(), SqlError> {
     let plan = locked_plan(ddl, targets, cascade).await?;
     report_cascades(ddl, &plan);
+    ddl.record.drop_targets.extend(targets);
+    ddl.record.cascaded.extend(plan.cascades.iter().map(|(object, _)| *object));
     Box::pin(remove(ddl, &plan)).await
 }
 

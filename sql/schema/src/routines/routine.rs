@@ -469,6 +469,9 @@ fn check_definition(routine: &RoutineDescriptor) -> Result<(), SqlError> {
             _ if mode == ParameterMode::Variadic && Polymorphism::variadic_element(ty).is_none() => {
                 "VARIADIC parameter must be an array"
             }
+            _ if ty == PgType::EventTrigger || routine.result.pg_type() == PgType::EventTrigger => {
+                "event trigger functions cannot have declared arguments"
+            }
             _ if ty == PgType::Trigger || routine.is_trigger() => "trigger functions cannot have declared arguments",
             None if needs_argument && earlier.iter().any(|other| other.default.is_some()) => {
                 "input parameters after one with a default value must also have defaults"
@@ -489,6 +492,9 @@ fn check_definition(routine: &RoutineDescriptor) -> Result<(), SqlError> {
         if (ty == PgType::AnyType && routine.language != Language::Internal) || (ty.has_no_values() && ty.is_array()) {
             return Err(invalid(format!("a {} cannot use the type {ty}", routine.kind())));
         }
+    }
+    if routine.result.pg_type() == PgType::EventTrigger && (routine.language == Language::Sql || routine.returns_set) {
+        return Err(invalid("SQL functions cannot return type event_trigger"));
     }
     if routine.is_trigger() && (routine.language == Language::Sql || routine.returns_set) {
         return Err(invalid("only a function in PL/pgSQL that returns no set can return type trigger"));

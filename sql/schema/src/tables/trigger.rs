@@ -122,13 +122,7 @@ pub(crate) async fn set_firing(
     words: &str,
     which: &Ident,
 ) -> Result<Arc<Table>, SqlError> {
-    let firing = match words {
-        "disable" => Firing::Disabled,
-        "enable replica" => Firing::Replica,
-        "enable always" => Firing::Always,
-        _ => Firing::Origin,
-    };
-
+    let firing = Firing::of_words(words);
     let (name, mut descriptor) = (normalize(which), table.descriptor().clone());
     let is_for_all = which.quote_style.is_none() && matches!(&*name, "all" | "user");
     if !is_for_all && table.triggers.iter().all(|trigger| trigger.name != name) {

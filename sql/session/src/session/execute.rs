@@ -121,12 +121,14 @@ impl Session {
             _ => {}
         }
 
+        self.event_progress = None;
         self.schema_jobs = (options.end_of_implicit && !self.open.has_several_statements()).then(Vec::new);
         let mut result = match explain::region_trace(&self.shared, &prepared.statement) {
             Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
             None => self.attempt(prepared, params.into(), options).await,
         };
         while std::mem::take(&mut self.repeats_statement) && result.is_ok() && self.commit_error.is_none() {
+            self.event_progress.get_or_insert_default().has_started = true;
             result = Box::pin(self.attempt(prepared, Arc::from([]), options)).await;
         }
 
@@ -153,6 +155,7 @@ impl Session {
         let (node, mut deadline) = (self.shared.schema_node(), self.deadline(options));
         let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
         self.has_committed_writes = result.is_ok();
+        self.event_progress.get_or_insert_default().has_started = true;
 
         // CONCURRENTLY runs index functions read-only. Side effects must be atomic with the change.
         if result.as_ref().is_err_and(|error| error.code == code::READ_ONLY_SQL_TRANSACTION) {
@@ -161,6 +164,11 @@ impl Session {
         }
         result?;
         schema_jobs::adopt_sequences(self, jobs).await;
+
+        if let Some(progress) = self.event_progress.as_mut().filter(|progress| progress.pending.is_some()) {
+            progress.finished = progress.pending.take();
+            self.attempt(prepared, Arc::from([]), options).await?;
+        }
         Ok(())
     }
 
@@ -229,6 +237,7 @@ impl Session {
     pub(super) fn abandon_routines(&mut self) {
         self.calls.abandon();
         self.activity.state.lock().trigger_depth = 0;
+        self.activity.state.lock().trigger_event = None;
         self.settings.base().asked_settings.take();
     }
 

@@ -163,5 +163,5 @@ async fn create_table(
 
     let mut ddl = sql_schema::Ddl::new(host, node, activity);
     sql_schema::require_schema_usage(&mut ddl, &statement.kind).await?;
-    super::done(Box::pin(sql_schema::execute(&mut ddl, statement, &statement.kind, params)).await?)
+    super::done(Box::pin(sql_schema::execute(&mut ddl, statement, params)).await?)
 }

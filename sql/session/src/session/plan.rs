@@ -249,7 +249,7 @@ impl Planned {
             let fires = |id: &u32| context.catalog.table(*id).is_some_and(|table| table.calls_routines());
             let calls_routines = binder.calls_routines
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
-                || matches!(**statement.kind, StatementKind::Do { .. });
+                || matches!(**statement.kind, StatementKind::Do { .. } | StatementKind::Login);
             let is_eager = binder.has_effects() || calls_routines || binder.changes_settings;
             Ok(Planned {
                 _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,

@@ -121,6 +121,22 @@ impl Host for SchemaHost<'_> {
         self.session.repeats_statement = true;
     }
 
+    fn continues_after_commit(&self) -> bool {
+        self.session.repeats_statement || self.session.schema_jobs.as_ref().is_some_and(|jobs| !jobs.is_empty())
+    }
+
+    fn event_progress(&mut self) -> Option<&mut sql_schema::EventProgress> {
+        (!self.session.calls.is_within()).then(|| &mut **self.session.event_progress.get_or_insert_default())
+    }
+
+    fn run_event_triggers(
+        &mut self,
+        functions: Vec<u32>,
+        event: sql_context::TriggerEvent,
+    ) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(super::event_triggers::run(self.session, functions, event))
+    }
+
     fn warning(&mut self, warning: SqlError) {
         self.session.warning(warning);
     }

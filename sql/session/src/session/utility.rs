@@ -79,6 +79,7 @@ impl Session {
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
+            StatementKind::Login => Box::pin(super::event_triggers::run_login(self)).await.and(Ok(Outcome::Empty)),
             StatementKind::SetTransactionTime => done("SET"),
             StatementKind::Analyze { is_vacuum, is_analyze, tables, skips_locked } => {
                 Box::pin(self.analyze(tables, (*is_vacuum, *is_analyze), *skips_locked)).await
@@ -195,7 +196,7 @@ impl Session {
         let catalog = self.catalog();
         let result = {
             let mut ddl = self.ddl_with_params(types);
-            Box::pin(sql_schema::execute(&mut ddl, statement, &statement.kind, params)).await
+            Box::pin(sql_schema::execute(&mut ddl, statement, params)).await
         };
         let error = match result {
             Ok(tag) => return done(tag),

@@ -64,6 +64,11 @@ impl RowMapping {
         !self.computed.is_empty() || self.conversions.iter().any(|conversion| conversion.needs_rewrite)
     }
 
+    /// The bits of `pg_event_trigger_table_rewrite_reason()`: 2 for a new column's values, and 4 for a new type.
+    pub fn reasons(&self) -> i32 {
+        2 * i32::from(!self.computed.is_empty()) + 4 * i32::from(self.conversions.iter().any(|own| own.needs_rewrite))
+    }
+
     pub fn conversion(&self, column_id: u32) -> Option<&Conversion> {
         self.conversions.iter().find(|conversion| conversion.column_id == column_id)
     }
