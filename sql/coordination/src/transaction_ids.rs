@@ -104,7 +104,7 @@ impl TransactionIds {
         if has_outcomes && number.is_multiple_of(CHECKPOINT_INTERVAL) {
             let ids = self.clone();
             self.database.tasks().spawn("checkpoint transaction IDs", async move {
-                if let Err(error) = ids.write_checkpoint().await {
+                if let Ok(Err(error)) = tokio::time::timeout(SEARCH_TIMEOUT, ids.write_checkpoint()).await {
                     tracing::debug!(%error, "failed to write a checkpoint of transaction IDs");
                 }
             });

@@ -79,11 +79,8 @@ async fn snapshot(running: &Running, ty: PgType) -> Result<Datum, SqlError> {
     }
 
     transaction.require_sequential()?;
-    let at = match statement {
-        Some(at) => at,
-        // Keeps the transaction from seeing rows of writers that the snapshot lists as running.
-        None => transaction.export_snapshot().await?,
-    };
+    // Pinning keeps the transaction from seeing rows of writers that the snapshot lists as running.
+    let at = statement.unwrap_or_else(|| transaction.pin_snapshot());
     let snapshot = resources.transaction_ids.snapshot(at, assigned(running)).await?;
     let datum = snapshot.datum(ty);
     view.activity.state.lock().transaction_snapshot = Some((owner, statement, snapshot));

@@ -64,22 +64,24 @@ impl Transaction {
         state.initial_snapshot.min(state.meta.read_timestamp)
     }
 
-    /// Its snapshot, once every node may be asked to read there. Above READ COMMITTED, the transaction then fails rather
-    /// than move that snapshot past a changed row.
+    /// Its snapshot. Above READ COMMITTED, the transaction then fails rather than move that snapshot past a changed row.
+    pub fn pin_snapshot(&self) -> Timestamp {
+        let mut state = self.state.lock();
+        let snapshot = state.meta.read_timestamp;
+        state.is_exported = true;
+        if state.shares_snapshot() {
+            // Other readers at that timestamp have no uncertainty, and it must see the same rows.
+            state.meta.uncertainty_limit = snapshot;
+        }
+        snapshot
+    }
+
+    /// Its [pinned](Transaction::pin_snapshot) snapshot, once every node may be asked to read there.
     ///
     /// # Errors
     /// [`Error::Clock`].
     pub async fn export_snapshot(&self) -> Result<Timestamp, Error> {
-        let snapshot = {
-            let mut state = self.state.lock();
-            let snapshot = state.meta.read_timestamp;
-            state.is_exported = true;
-            if state.shares_snapshot() {
-                // Importers have no uncertainty, and it must see the same rows.
-                state.meta.uncertainty_limit = snapshot;
-            }
-            snapshot
-        };
+        let snapshot = self.pin_snapshot();
         self.gateway.hlc.wait_until_past(snapshot).await?;
         Ok(snapshot)
     }

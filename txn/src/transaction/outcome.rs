@@ -135,7 +135,8 @@ fn write_alone(
 ) -> futures::future::BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
         let lock_timeout = Some(gateway.settings.request_timeout);
-        let writer = Database { gateway }.begin(TxnOptions { lock_timeout, ..TxnOptions::default() })?;
+        // No commit wait: a snapshot that misses this outcome only counts the transaction as running a little longer.
+        let writer = Database { gateway }.begin(TxnOptions { relaxed: true, lock_timeout, ..TxnOptions::default() })?;
         writer.insert_outcome(key, outcome)?;
         writer.commit().await.map(drop)
     })

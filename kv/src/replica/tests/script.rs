@@ -85,14 +85,7 @@ impl Runner {
             "del" => kinds.extend(
                 words.iter().map(|k| RequestKind::Delete(Delete { key: key(k), sequence, ..Delete::default() })),
             ),
-            "add" => {
-                let reserve_max = words.get(2).map_or(Ok(0), |word| word.parse())?;
-                kinds.push(RequestKind::Increment(Increment {
-                    key: key(&words[0]),
-                    by: words[1].parse()?,
-                    reserve_max,
-                }));
-            }
+            "add" => kinds.push(increment(&words)?),
             "refresh" => {
                 let from = txn.and_then(|txn| self.txns.get(txn)).ok_or("whose reads?")?.begin_timestamp;
                 let span = Span { start: key(&words[0]), end: key(&words[1]) };
@@ -216,6 +209,12 @@ fn write_of(argument: &Argument) -> Option<(String, String)> {
         Argument::KeyValue(key, value) if key.len() == 1 => Some((key.clone(), value.clone())),
         _ => None,
     }
+}
+
+/// The words are a key, what to add, and optionally how many positions a bound may cover.
+fn increment(words: &[String]) -> Result<RequestKind, Box<dyn Error>> {
+    let reserve_max = words.get(2).map_or(Ok(0), |word| word.parse())?;
+    Ok(RequestKind::Increment(Increment { key: key(&words[0]), by: words[1].parse()?, reserve_max }))
 }
 
 fn strength(word: Option<&str>) -> Result<LockStrength, Box<dyn Error>> {
