@@ -23,6 +23,7 @@ pub mod bulk_load;
 mod change;
 mod computed;
 pub mod constraints;
+pub(crate) mod draw_ahead;
 pub mod error_detail;
 pub mod exclusion;
 pub mod foreign_key;

@@ -28,6 +28,7 @@ use super::skipped::{LineError, Skipped};
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
 use crate::dml::constraints::{Actions, end_statement};
+use crate::dml::draw_ahead::DrawAhead;
 use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
 use crate::dml::routing::RoutedRow;
@@ -324,7 +325,11 @@ impl CopyIn {
             false => self.new_rows.batch_rows(),
         };
         let mut rest = pending.as_slice();
+        let mut draws = DrawAhead::new(&self.running);
         while !rest.is_empty() {
+            if batch_rows == 1 {
+                draws.before_row(&self.running, self.new_rows.projection.as_ref(), rest.len()).await?;
+            }
             let (given, _growth) = self.parse_batch(&rest[..rest.len().min(batch_rows)]).await?;
             let (lines, later) = rest.split_at(given.len());
             rest = later;

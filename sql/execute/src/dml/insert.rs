@@ -16,6 +16,7 @@ use sql_types::row_bytes;
 
 use super::batching::is_row_error;
 use super::bulk_load::BulkLoad;
+use super::draw_ahead::DrawAhead;
 use super::pending::Pending;
 use super::returning::Returning;
 use super::routing::{RoutedRow, Router};
@@ -43,7 +44,7 @@ pub(super) struct Insert {
 /// Makes the rows of a table from the values of some of its columns.
 pub struct NewRows {
     /// Adds the defaults; none where all columns are given, in their order.
-    projection: Option<Projection>,
+    pub(crate) projection: Option<Projection>,
     /// What each row must satisfy.
     pub rules: Rules,
     /// Set if the table is partitioned.
@@ -120,6 +121,7 @@ impl Insert {
             rules.begin(running, pending).await?;
         }
         let (mut stream, mut load) = (execute(&self.plan.input, running).await?, None);
+        let mut draws = DrawAhead::new(running);
         while let Some(mut given) = stream.next().await? {
             if running.may_load && output.written == 0 && self.conflict.is_none() {
                 load = Box::pin(BulkLoad::for_query(&self.plan.table, running, &given)).await?;
@@ -138,6 +140,9 @@ impl Insert {
                 // Not before the first row, whose triggers may take a lock that has to precede the locks of the rows.
                 if self.plan.is_row_by_row && batches % BATCH_ROWS == 1 {
                     Box::pin(self.read_ahead(running, given.as_slice())).await?;
+                }
+                if self.plan.is_row_by_row {
+                    draws.before_row(running, self.new_rows.projection.as_ref(), given.len()).await?;
                 }
                 batches += 1;
 

@@ -124,6 +124,22 @@ fn rows_draw_their_values_together() {
 }
 
 #[test]
+fn rows_with_triggers_draw_their_values_together() {
+    in_runtime(async {
+        let [_near, far] = near_and_far().await;
+        let mut client = session(&far).await;
+        let schema = "CREATE TABLE t (id serial, v int);
+            CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN new; END';
+            CREATE TRIGGER keep BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION keep()";
+        run(&mut client, schema).await.expect("created");
+
+        assert_trips(&mut client, "INSERT INTO t (v) SELECT generate_series(1, 500)", 30).await;
+        assert_eq!(run(&mut client, "SELECT FROM t WHERE id = v").await.expect("read").len(), 500);
+        assert_eq!(nextval(&mut client, "t_id_seq").await, 501);
+    });
+}
+
+#[test]
 fn the_state_of_a_sequence_that_another_node_caches_takes_one_trip() {
     in_runtime(async {
         let [near, far] = near_and_far().await;
