@@ -51,20 +51,36 @@ impl<'a> Installed<'a> {
             NodeKind::Constant(_) | NodeKind::Cast | NodeKind::ImplicitCast => {
                 return type_entry(node.ty.declared().oid());
             }
-            NodeKind::Operator { symbol, extension: Some(id) } => (*id, symbol, true),
-            NodeKind::Call(call) if let Callee::Extension(id, name) = &call.callee => (*id, name, false),
+            NodeKind::Operator { symbol, extension } => (*extension, symbol, true),
+            NodeKind::Call(call) => match &call.callee {
+                Callee::Extension(id, name) => (Some(*id), name, false),
+                Callee::BuiltIn(name) => (None, name, false),
+                _ => return None,
+            },
             _ => return None,
         };
 
-        // Polymorphic members do not match the argument types exactly.
+        // The overloads of built-in names for an extension's types are stored without the extension.
         let arguments = Vec::from_iter(node.args.iter().map(|id| tree[*id].ty.base.oid()));
-        let own = self.members.iter().filter(|(extension, _)| extension.id == extension_id).map(|(_, member)| member);
-        let named = own.filter(|member| member.name == name && member.operator_of.is_some() == is_operator);
+        let takes_own_type = |member: &ExtensionMember| {
+            member
+                .args
+                .iter()
+                .zip(&arguments)
+                .any(|(declared, given)| declared == given && type_entry(*given).is_some())
+        };
+        let own = self.members.iter().filter(|(extension, member)| {
+            member.name == name
+                && member.operator_of.is_some() == is_operator
+                && extension_id.map_or_else(|| takes_own_type(member), |id| id == extension.id)
+        });
+
+        // Literals and polymorphic parameters do not match exactly.
         let mismatches = |member: &&ExtensionMember| {
             let differing = member.args.iter().zip(&arguments).filter(|(declared, given)| declared != given).count();
             (member.args.len().abs_diff(arguments.len()), differing)
         };
-        named.min_by_key(mismatches).map(member_entry)
+        own.map(|(_, member)| member).min_by_key(mismatches).map(member_entry)
     }
 
     /// An extension's dictionary has the OID of the extension.
