@@ -1,7 +1,7 @@
 //! Binds INSERT, UPDATE, DELETE and MERGE.
 //!
 //! ```text
-//!   sql_parser::dml::Dml ─▶ BoundStatement ┬ ctes    WITH items that write, or that several parts read
+//!   a resolved statement ─▶ BoundStatement ┬ ctes    WITH items that write, or that several parts read
 //!                                          └ body ─▶ BoundWrite ┬ source     a query that finds or produces the rows
 //!                                                               ├ action     assignments, defaults, the table's rules
 //!                                                               └ returning
@@ -27,7 +27,8 @@ mod statement;
 mod target;
 mod triggers;
 
-pub use assignment::{Assignments, find_column};
+pub use crate::names::find_column;
+pub use assignment::Assignments;
 pub use bound::{
     BoundAction, BoundChange, BoundConflict, BoundConflictUpdate, BoundNewRows, BoundQuery, BoundReturning, BoundWrite,
     CurrentOf, MergeAction,

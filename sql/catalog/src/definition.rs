@@ -1,5 +1,5 @@
-//! Resolved definitions: the stored form of defaults, checks, generated columns, index expressions, views, policies and
-//! trigger conditions.
+//! Resolved trees: what the resolver makes of a statement, and the stored form of defaults, checks, generated columns, index
+//! expressions, views, policies and trigger conditions.
 //!
 //! ```text
 //!   CHECK (at >= '2024-01-01')      ranges  0: the owning table
@@ -19,11 +19,13 @@
 mod constant;
 mod field;
 mod node;
+mod parts;
 mod query;
 mod range;
 mod references;
 mod stored;
 mod tree;
+mod versions;
 mod write;
 
 pub use constant::Constant;
@@ -32,6 +34,7 @@ pub use node::{
     Call, CallSyntax, Callee, ColumnRef, Frame, FrameBound, FrameExclusion, FrameUnits, Node, NodeId, NodeKind,
     QueryId, RangeId, SortKey, SubqueryKind, Subscript, Test, Window, WindowId,
 };
+pub use parts::Part;
 pub use query::{
     Body, Cte, Cycle, Grouping, Key, Lock, LockStrength, LockWait, Query, Search, Select, SetOperator, Target,
 };

@@ -81,7 +81,7 @@ pub use resolve::{
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
 pub use sql_catalog::string_order::StringOrder;
 pub use sql_extensions::Volatility;
-pub use system_columns::{CTID_OF, SAMPLE_OF, XMIN_OF};
+pub use system_columns::{CTID_OF, SAMPLE_OF, SAMPLE_SHARE, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
 pub use trigrams::{is_trigram_operator, similarity_threshold};
 

@@ -19,7 +19,18 @@ pub const XMIN_OF: &str = "meridian.xmin";
 /// The function of a seed and a key's columns by which TABLESAMPLE … REPEATABLE chooses: from 0 up to, but not including, 1.
 pub const SAMPLE_OF: &str = "meridian.sample";
 
+/// The function that checks the percentage of TABLESAMPLE, and turns it into a share from 0 to 1.
+pub const SAMPLE_SHARE: &str = "meridian.sample_share";
+
 pub(super) fn register(r: &mut Registry) {
+    r.polymorphic(SAMPLE_SHARE, &[Arg::Any], Ret::Is(PgType::Float8), |_, percentage| match percentage {
+        [Datum::Float8(percent @ 0.0..=100.0)] => Ok(Datum::Float8(percent / 100.0)),
+        _ => Err(SqlError::new(
+            sql_error::code::INVALID_TABLESAMPLE_ARGUMENT,
+            "sample percentage must be between 0 and 100",
+        )),
+    })
+    .called_on_null();
     r.polymorphic(CTID_OF, &[Arg::Any], Ret::Is(PgType::Tid), |call, key| {
         let number = match key {
             [Datum::Int2(only)] => only.to_be_bytes().into(),

@@ -29,7 +29,7 @@ pub struct Annotations {
 }
 
 /// The clauses behind a recursive WITH query, which give it further columns.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub struct Traversal {
     /// SEARCH.
     pub search: Option<Search>,
@@ -38,7 +38,7 @@ pub struct Traversal {
 }
 
 /// `SEARCH {DEPTH | BREADTH} FIRST BY by SET sequence`.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
 pub struct Search {
     pub is_depth_first: bool,
@@ -47,7 +47,7 @@ pub struct Search {
 }
 
 /// `CYCLE by SET mark [TO value DEFAULT value] USING path`.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
 pub struct Cycle {
     pub by: Vec<Ident>,
@@ -87,30 +87,6 @@ impl Annotations {
     /// Whether this one of a query's locking clauses is the weaker of its kind: FOR KEY SHARE, or FOR NO KEY UPDATE.
     pub fn is_key_lock(&self, select: &Select, place: usize) -> bool {
         self.key_locks.contains(&(select.select_token.0.span.start, place))
-    }
-
-    /// Adds SEARCH and CYCLE to the WITH query of this name.
-    pub fn add_traversal(&mut self, name: &Ident, traversal: Traversal) {
-        self.traversals.insert(name.span.start, traversal);
-    }
-
-    /// See [`Annotations::is_key_lock`].
-    pub fn add_key_lock(&mut self, select: &Select, place: usize) {
-        self.key_locks.insert((select.select_token.0.span.start, place));
-    }
-
-    /// See [`Annotations::frame_exclusion`].
-    pub fn add_frame_exclusion(&mut self, name: &Ident, exclusion: FrameExclusion) {
-        self.exclusions.insert(name.span.start, exclusion);
-    }
-
-    /// Whether two queries of the statement are written alike. False if an annotation may tell them apart.
-    pub fn are_same_queries(&self, one: &sqlparser::ast::Query, other: &sqlparser::ast::Query) -> bool {
-        let is_unannotated = self.exclusions.is_empty() && self.traversals.is_empty() && self.key_locks.is_empty();
-        let may_be_annotated =
-            |text: String| [" OVER ", "WITH RECURSIVE ", " FOR "].iter().any(|word| text.contains(word));
-
-        one == other && (is_unannotated || !may_be_annotated(one.to_string()))
     }
 
     /// What the frame excludes that stands behind this name: of a function with `OVER (…)`, or of a window where it is defined.

@@ -20,6 +20,7 @@ impl StatementKind {
             Kind::Type(statement) => of_type(statement),
             Kind::Sql(statement) => of_sql(statement),
             Kind::Empty => "",
+            Kind::Stored { command, .. } => command,
             Kind::Dml(dml) => match &dml.body {
                 Body::Query(_) => "SELECT",
                 Body::Write(write) => of_write(&write.command),

@@ -53,12 +53,10 @@ mod view;
 
 pub use query::select_from;
 
-/// Constructors for the syntax nodes that the grammar produces.
+/// The grammar's conventions for what sqlparser's nodes cannot express, and a constructor for casts.
 pub mod syntax {
-    pub use super::call::{call_of, function, positional};
-    pub use super::expression::{cast, is_absent_operand, prefix_operation, prefix_operator};
-    pub use super::from::{alias, call_and_definitions, defined_call, is_only, table, table_sample};
-    pub use super::query::{query_of, select_of};
+    pub use super::expression::{cast, is_absent_operand};
+    pub use super::from::{call_and_definitions, is_only};
 }
 
 use std::fmt::Display;

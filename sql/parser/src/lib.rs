@@ -110,4 +110,4 @@ pub use table_statement::{
     ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,
 };
 pub use type_statement::{AttributeChange, TypeChange, TypeStatement};
-pub use visit::{Step, count_relations, for_each_expression};
+pub use visit::{Step, count_relations, for_each_expression, reads_with_query};

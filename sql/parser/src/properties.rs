@@ -131,7 +131,7 @@ impl Statement {
         match &**self.kind {
             Kind::Empty | Kind::Jobs(_) | Kind::Channel(ChannelStatement::Notify(..)) => PLAIN,
             Kind::Sql(statement) => of_sql(statement),
-            Kind::Dml(_) => QUERY,
+            Kind::Dml(_) | Kind::Stored { .. } => QUERY,
             Kind::Copy(copy) => of_copy(copy),
             Kind::Explain(explain) => of_explain(explain),
             Kind::Cursor(cursor) => of_cursor(cursor),

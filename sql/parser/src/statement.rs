@@ -48,6 +48,8 @@ pub enum StatementKind {
     Sql(ast::Statement),
     /// INSERT, UPDATE, DELETE, MERGE, or a query with one of them in its WITH clause.
     Dml(Dml),
+    /// A query or DML in a routine's standard body, whose resolved tree is in the catalog. `command` is its first word.
+    Stored { command: &'static str, modifies_rows: bool },
     /// COPY.
     Copy(CopyStatement),
     /// `{BEGIN | START TRANSACTION} [mode, …]`, with its command tag.
@@ -351,7 +353,10 @@ impl Statement {
 
     /// Whether it is a query or DML by itself.
     pub fn is_preparable(&self) -> bool {
-        matches!(**self.kind, StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Dml(_))
+        matches!(
+            **self.kind,
+            StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Dml(_) | StatementKind::Stored { .. }
+        )
     }
 
     /// The prepared statement that it executes, if it is a plain EXECUTE.

@@ -4,7 +4,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, ObjectName, Query, TableFactor, Visit, Visitor};
+use sqlparser::ast::{Expr, Ident, ObjectName, Query, TableFactor, Visit, Visitor};
 
 /// What a walk meets, in the order of the text.
 pub enum Step<'a> {
@@ -43,6 +43,46 @@ pub fn count_relations(tree: &impl Visit, matches: impl Fn(&ObjectName) -> bool)
         ControlFlow::Continue(())
     });
     count
+}
+
+/// Whether a tree reads a WITH query that is visible around it. `is_name` recognizes its name.
+pub fn reads_with_query(tree: &impl Visit, is_name: impl Fn(&Ident) -> bool) -> bool {
+    /// An enclosing query, table factor or expression.
+    #[derive(Default)]
+    struct Enclosing {
+        query: Option<*const Query>,
+        /// The query of its own WITH item of that name, which hides the outer one once it is visible.
+        item: Option<*const Query>,
+        hides: bool,
+    }
+
+    let (mut open, mut hidden) = (Vec::<Enclosing>::new(), 0);
+    let found = walk(tree, &mut |step| {
+        match step {
+            Step::Query(query) => {
+                let item = query.with.iter().flat_map(|with| &with.cte_tables).find(|item| is_name(&item.alias.name));
+                let hides = item.is_some() && query.with.as_ref().is_some_and(|with| with.recursive);
+                hidden += usize::from(hides);
+                open.push(Enclosing { query: Some(query), item: item.map(|item| &raw const *item.query), hides });
+            }
+            Step::TableFactor(_) | Step::Expr(_) => open.push(Enclosing::default()),
+            Step::Leave => {
+                let left = open.pop().unwrap_or_default();
+                hidden -= usize::from(left.hides);
+                if let Some(outer) = open.last_mut().filter(|outer| outer.item.is_some() && outer.item == left.query) {
+                    hidden += usize::from(!std::mem::replace(&mut outer.hides, true));
+                }
+            }
+            Step::Relation(name)
+                if hidden == 0 && matches!(&name.0[..], [only] if only.as_ident().is_some_and(&is_name)) =>
+            {
+                return ControlFlow::Break(());
+            }
+            Step::Relation(_) => {}
+        }
+        ControlFlow::Continue(())
+    });
+    found.is_break()
 }
 
 struct Walker<'a>(&'a mut dyn FnMut(Step<'_>) -> ControlFlow<()>);

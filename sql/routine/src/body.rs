@@ -54,7 +54,7 @@ pub(crate) struct Body<P> {
 
 impl<P> Body<P> {
     pub fn of(routine: &RoutineDescriptor, memory: &ClientMemory) -> Result<Self, SqlError> {
-        match sql_bind::expand_body(routine) {
+        match sql_bind::stored_statements(routine) {
             Some(statements) => {
                 Ok(Body::new(None, statements, memory.hold(routine.body.len() * BYTES_PER_SOURCE_BYTE)?))
             }

@@ -147,7 +147,7 @@ impl SimpleExpr {
         let (mut expr, columns) =
             with_room(statement.levels(), || guarded(|| binder.simple_expression(statement))).ok()??;
         // The result of a query would lose the domain, whose functions would then run again.
-        let is_checked = binder.is_checked(&expr) && has_routine_checks(context, &expr.ty);
+        let is_checked = binder.exprs.is_checked(&expr) && has_routine_checks(context, &expr.ty);
         if !is_checked && !Shortcut::SimpleExpressions.is_taken() {
             return None;
         }
@@ -160,14 +160,14 @@ impl SimpleExpr {
         });
         let ty = if is_checked { expr.ty.clone() } else { fields_of(context, &columns).ok()?.first()?.ty.clone() };
         let simple = SimpleExpr {
-            expr: Deep::new(statement.levels() + binder.view_levels, expr),
+            expr: Deep::new(statement.levels() + binder.exprs.view_levels, expr),
             ty,
             variables: binder.used_variables.iter().map(|at| (*at, variables.types[*at].clone())).collect(),
             draws_random,
             needs_session: AtomicBool::new(false),
         };
         // A statement's plan reserves memory for large constants.
-        (binder.constant_growth_bytes() <= PIECE_BYTES).then(|| Arc::new(simple))
+        (binder.exprs.constant_growth_bytes() <= PIECE_BYTES).then(|| Arc::new(simple))
     }
 
     pub fn calls_routines(&self) -> bool {

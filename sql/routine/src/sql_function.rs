@@ -134,7 +134,7 @@ async fn returned_values<H: Host>(
             Box::pin(domains::cast(host, row.swap_remove(0), &fields[0].ty, &call.result)).await
         } else if is_by_name {
             let row = Expr::constant(row.swap_remove(0), fields[0].ty.clone());
-            values::evaluate(&context, |binder| binder.assign_to(row, &call.result, String::new))
+            values::evaluate(&context, |binder| binder.exprs.assign_to(row, &call.result, String::new))
         } else {
             values::row_to_value(&context, row, &fields, &call.result)
         };
@@ -149,9 +149,10 @@ async fn returned_values<H: Host>(
 
 /// Whether PostgreSQL replaces a call by the body's expression. Only then is a `void` result not NULL.
 fn is_plain_expression<P>(routine: &RoutineDescriptor, body: &Body<P>) -> bool {
+    let definition = routine.resolved_statements().first().and_then(|stored| stored.resolved());
     !(routine.returns_set || routine.is_procedure || routine.is_security_definer)
         && routine.settings.is_empty()
-        && matches!(&body.statements[..], [only] if sql_bind::only_expression(only).is_some())
+        && matches!(&body.statements[..], [only] if sql_bind::is_expression(only, definition))
 }
 
 /// Whether the result is the whole row of a child of the declared type, or in a standard body that of any relation.

@@ -41,6 +41,7 @@ pub(crate) async fn cast<H: Host>(
 
 fn cast_inline(context: &Context, (value, from): (Datum, Type), to: PgType) -> Result<Option<Datum>, SqlError> {
     let context = FunctionContext { catalog: &context.catalog, session: &context.session };
-    let cast = Binder::new(context, "", &[]).assign_to(Expr::constant(value, from), &Type::from(to), String::new)?;
+    let cast =
+        Binder::new(context, "", &[]).exprs.assign_to(Expr::constant(value, from), &Type::from(to), String::new)?;
     (!cast.traits.has(Traits::WAITS)).then(|| cast.eval(&EvalContext::new(context))).transpose()
 }

@@ -51,7 +51,7 @@ pub(crate) fn void() -> Datum {
 /// Whether a type is a domain whose constraints call routines. Errors are left to the conversion.
 pub(crate) fn has_routine_checks(context: &Context, ty: &Type) -> bool {
     let context = FunctionContext { catalog: &context.catalog, session: &context.session };
-    let constraints = || Binder::new(context, "", &[]).constraints_of(ty.declared()).ok().flatten();
+    let constraints = || Binder::new(context, "", &[]).exprs.constraints_of(ty.declared()).ok().flatten();
     ty.domain.is_some() && constraints().is_some_and(|constraints| constraints.calls_routines())
 }
 
@@ -226,7 +226,7 @@ fn convert_any(context: &Context, value: Datum, from: &Type, to: &Type) -> Resul
         Some(least) if least <= CastContext::Assignment => Expr::constant(value, from.clone()),
         _ => Expr::constant(Datum::Text(text_of(context, &value, from)?), PgType::Unknown),
     };
-    evaluate(context, |binder| binder.assign_to(value, to, String::new))
+    evaluate(context, |binder| binder.exprs.assign_to(value, to, String::new))
 }
 
 fn user_cast_context(context: &Context, from: &Type, to: &Type) -> Option<CastContext> {

@@ -6,4 +6,3 @@ pub mod password;
 pub(crate) mod policy;
 pub(crate) mod role;
 pub(crate) mod role_limits;
-pub(crate) mod schema_usage;

@@ -120,9 +120,11 @@ impl<'a> Ddl<'a> {
         };
 
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        if trees
-            .any(|tree| tree.nodes.iter().any(|node| is_new_call(tree, node)) || tree.ranges.iter().any(is_new_view))
-        {
+        if trees.any(|tree| {
+            tree.nodes.iter().any(|node| is_new_call(tree, node))
+                || tree.ranges.iter().any(is_new_view)
+                || tree.has_forms_of_version_6()
+        }) {
             Err(gated)
         } else {
             Ok(())

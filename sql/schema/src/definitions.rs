@@ -177,7 +177,7 @@ pub(crate) fn verify(context: &Context, id: u32) -> Result<(), SqlError> {
     let binder = || Binder::new(functions(context), "", &[]).unchecked();
 
     if let Some(ty) = context.catalog.type_by_id(id) {
-        binder().constraints_of(ty.pg_type())?;
+        binder().exprs.constraints_of(ty.pg_type())?;
         ty.domain().and_then(|domain| domain.default.as_ref()).map(|default| binder().stored(default)).transpose()?;
     }
     let Some(table) = context.catalog.table(id) else { return Ok(()) };

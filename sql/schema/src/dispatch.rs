@@ -17,7 +17,6 @@ use crate::access::grant::{alter_default_privileges, grant_privileges};
 use crate::access::membership::grant_roles;
 use crate::access::policy::put_policy;
 use crate::access::role::{alter_role, configure, configure_all_roles, create_role, drop_roles, rename_role};
-use crate::access::schema_usage::require_schema_usage;
 
 use crate::any_object::{alter_object, comment, drop_any_objects};
 use crate::context::{CommandTag, Ddl, done};
@@ -116,7 +115,6 @@ async fn fill_schema(
     let role = Some(ddl.catalog().user_of(schema.owner)?);
     ddl.host.enter(RunAs { role, ..RunAs::with_settings(&values) })?;
     for (_, element) in elements {
-        require_schema_usage(ddl, element).await?;
         Box::pin(execute(ddl, statement, element, &Arc::from([]))).await?;
     }
     ddl.host.leave();

@@ -37,7 +37,6 @@ mod temporary_store;
 mod types;
 
 pub use access::password;
-pub use access::schema_usage::require_schema_usage;
 pub use change::job::{keys_being_added, register_schema_changes, wait_for_jobs};
 pub use change::residency::wait_for_placement;
 pub use change::staging::{end_staging, may_stage, stage};

@@ -68,12 +68,11 @@ impl PlanCache {
             && statement.as_of.is_none()
             && !has_temporary_schema(binder.context)
             && binder.tables.is_empty()
-            && binder.routines.is_empty()
-            && binder.params.is_empty()
-            && binder.view_levels == 0
-            && !(binder.has_effects() || binder.calls_routines || binder.changes_settings)
-            && !binder.may_have_read_clock()
-            && binder.constant_growth_bytes().max(session.settings.held_bytes()) <= TEXT_BYTES_MAX;
+            && binder.exprs.params.is_empty()
+            && binder.exprs.view_levels == 0
+            && !(binder.has_effects() || binder.exprs.calls_routines || binder.exprs.changes_settings)
+            && !binder.exprs.may_have_read_clock()
+            && binder.exprs.constant_growth_bytes().max(session.settings.held_bytes()) <= TEXT_BYTES_MAX;
         if !is_shareable {
             return;
         }

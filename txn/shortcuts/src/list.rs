@@ -122,6 +122,8 @@ shortcuts! {
     ProtectionByTable = "protection-by-table",
 
     // Routines and functions
+    /// The names in a statement are first resolved without inferring types.
+    UntypedResolution = "untyped-resolution",
     /// The query of a set-returning SQL function replaces its call.
     FunctionInlining = "function-inlining",
     /// A stable scalar SQL function that reads tables becomes a subquery.

@@ -1,261 +1,131 @@
-//! Expressions of every kind: where each is bound, and casts and rows.
+//! Lowers expressions.
 
+use sql_catalog::definition::{self as def, FieldRef, NodeId, NodeKind, Tree};
 use sql_error::stack::level;
-use sql_error::{SqlError, code};
-use sql_functions::Polymorphism;
-use sql_types::{CastContext, Datum, PgType, Type};
-use sqlparser::ast::{self, AccessExpr, Expr as Ast};
+use sql_types::PgType;
 
-use super::literal::interval_literal;
-use super::{Binder, Output, Result, fail, name_parts, normalize};
-use crate::tree::{Expr, Op, SubqueryKind};
+use super::Binder;
+use crate::errors::Result;
+use crate::expressions::coerce::are_different_relations;
+use crate::expressions::columns::Clause;
+use crate::expressions::operation::{is_constructor, uncast};
+use crate::tree::{Expr, Op};
 
 impl Binder<'_> {
-    /// Binds an expression. Its type may be left `unknown`.
-    pub fn bind(&mut self, expr: &Ast) -> Result<Expr> {
-        let mut bound = level(|| match expr {
-            Ast::Nested(inner) => self.bind(inner),
-            Ast::Identifier(ident) => self.word(ident),
-            Ast::CompoundIdentifier(parts) => {
-                self.identifier(parts).or_else(|error| self.computed_column(parts, error))
-            }
-            Ast::CompoundFieldAccess { root, access_chain } => self.indirection(root, access_chain),
-            Ast::QualifiedWildcard(name, _) => self.row_named(name),
-            Ast::Value(value) => self.recorded_literal(value),
-            Ast::Interval(interval) => interval_literal(interval, self.context.session.types.style.intervals),
-            Ast::TypedString(typed) => self.typed_literal(typed),
-            Ast::Cast {
-                kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
-                expr,
-                data_type,
-                format: None,
-                array: false,
-            } => self.explicit_cast(expr, data_type),
-            Ast::Collate { expr, collation } => self.collate(expr, collation),
-            Ast::UnaryOp { op, expr: operand } => self.unary(expr, *op, operand),
-            Ast::BinaryOp { left, op, right } => self.binary(left, op, right),
-            Ast::Case { operand, conditions, else_result, .. } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref())
-            }
-            Ast::Function(function) => self.function(function),
-            Ast::Array(array) if array.named => self.array(&array.elem, None),
-            Ast::Tuple(fields) => self.bind_all(fields).map(row),
-            Ast::Subquery(query) => self.subquery(SubqueryKind::Scalar, query),
-            other => self.predicate(other),
-        });
-
-        if let Ok(bound) = &mut bound {
-            self.record_expression(expr, bound);
+    /// Lowers an expression. Its type may be left `unknown`.
+    pub(crate) fn expression(&mut self, tree: &Tree, id: NodeId) -> Result<Expr> {
+        if let Some((_, value)) = self.tree.shared.iter().rfind(|(shared, _)| *shared == id) {
+            return Ok(value.clone());
         }
-        bound
+
+        let node = &tree[id];
+        level(|| match &node.kind {
+            NodeKind::Column(_)
+            | NodeKind::WholeRow(_)
+            | NodeKind::SystemColumn(..)
+            | NodeKind::OutputColumn(_)
+            | NodeKind::DomainValue => self.reference(tree, &node.kind),
+            NodeKind::Parameter(number) => self.parameter(*number),
+            // The tables may no longer be parent and child.
+            NodeKind::ImplicitCast if are_different_relations(tree[node.args[0]].ty.base, node.ty.base) => {
+                self.implicit_cast(tree, node)
+            }
+            // Its user derives it again from the types.
+            NodeKind::ImplicitCast => self.expression(tree, node.args[0]),
+            NodeKind::Cast => {
+                let value = self.array_element(tree, node.args[0], node.ty.base.element())?;
+                self.exprs.cast_explicitly(value, node.ty.clone())
+            }
+            NodeKind::Array => self.array(tree, node, None),
+            NodeKind::And => self.connective(tree, Op::And, &node.args),
+            NodeKind::Or => self.connective(tree, Op::Or, &node.args),
+            NodeKind::Case { has_operand, .. } => self.case(tree, &node.args, *has_operand),
+            NodeKind::Call(call) => self.lower_call(tree, id, call),
+            NodeKind::Subquery(kind, query) => self.subquery(tree, kind, *query, &node.args),
+            NodeKind::Field(field) => self.field(tree, id, field),
+            NodeKind::Operator { symbol, .. } => self.lower_operator(tree, node, symbol),
+            _ => self.expressions(tree, &node.args).and_then(|args| self.exprs.operation(tree, node, args)),
+        })
     }
 
-    pub(super) fn bind_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Ast>) -> Result<Vec<Expr>> {
-        exprs.into_iter().map(|expr| self.bind(expr)).collect()
+    pub(crate) fn expressions(&mut self, tree: &Tree, ids: &[NodeId]) -> Result<Vec<Expr>> {
+        ids.iter().map(|id| self.expression(tree, *id)).collect()
     }
 
-    /// Binds an expression; what has met nothing is text.
-    pub fn bind_resolved(&mut self, expr: &Ast) -> Result<Expr> {
-        let bound = self.bind(expr)?;
-        self.resolve_unknown(bound)
+    /// An expression in which an untyped literal is text.
+    pub(crate) fn typed_expression(&mut self, tree: &Tree, id: NodeId) -> Result<Expr> {
+        let value = self.expression(tree, id)?;
+        self.exprs.resolve_unknown(value)
     }
 
-    fn predicate(&mut self, expr: &Ast) -> Result<Expr> {
-        let (test, negated) = match expr {
-            Ast::IsNull(inner) => return self.null_test(inner, true),
-            Ast::IsNotNull(inner) => return self.null_test(inner, false),
-            Ast::IsTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS TRUE"), false),
-            Ast::IsNotTrue(inner) => (self.truth_test(inner, Op::Is(true), "IS NOT TRUE"), true),
-            Ast::IsFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS FALSE"), false),
-            Ast::IsNotFalse(inner) => (self.truth_test(inner, Op::Is(false), "IS NOT FALSE"), true),
-            Ast::IsUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS UNKNOWN"), false),
-            Ast::IsNotUnknown(inner) => (self.truth_test(inner, Op::IsNull, "IS NOT UNKNOWN"), true),
-            Ast::IsDistinctFrom(left, right) => (self.is_distinct(left, right), false),
-            Ast::IsNotDistinctFrom(left, right) => (self.is_distinct(left, right), true),
-            Ast::Between { expr, negated, low, high } => (self.between(expr, low, high), *negated),
-            Ast::InList { expr, list, negated } => (self.in_list(expr, list, *negated), *negated),
-            Ast::InSubquery { expr, subquery, negated } => {
-                (self.quantified_rows(expr, None, subquery, false), *negated)
-            }
-            Ast::Exists { subquery, negated } => (self.subquery(SubqueryKind::Exists, subquery), *negated),
-            Ast::AnyOp { left, compare_op, right, .. } => return self.quantified(left, compare_op, right, false),
-            Ast::AllOp { left, compare_op, right } => return self.quantified(left, compare_op, right, true),
-            Ast::Like { negated, any: false, expr, pattern, escape_char } => {
-                return self.pattern_match(if *negated { "!~~" } else { "~~" }, expr, pattern, escape_char.as_ref());
-            }
-            Ast::ILike { negated, any: false, expr, pattern, escape_char } => {
-                return self.pattern_match(if *negated { "!~~*" } else { "~~*" }, expr, pattern, escape_char.as_ref());
-            }
-            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
-                return self.pattern_match(if *negated { "!~" } else { "~" }, expr, pattern, escape_char.as_ref());
-            }
-            other => return self.special_call(other),
+    /// The condition of a construct.
+    pub(super) fn condition(&mut self, tree: &Tree, id: NodeId, construct: &str) -> Result<Expr> {
+        let value = self.expression(tree, id)?;
+        self.exprs.construct_argument(value, PgType::Bool, construct)
+    }
+
+    /// The condition of a clause, if it has one.
+    pub(crate) fn conditions(&mut self, tree: &Tree, condition: Option<NodeId>, clause: Clause) -> Result<Vec<Expr>> {
+        let lower = |id| self.in_clause(clause, |binder| binder.condition(tree, id, clause.name()));
+        condition.into_iter().map(lower).collect()
+    }
+
+    /// An argument with its implicit cast, so that an overload added by a later release cannot take the call.
+    pub(super) fn argument(&mut self, tree: &Tree, id: NodeId) -> Result<Expr> {
+        match &tree[id] {
+            node if node.kind == NodeKind::ImplicitCast && !node.ty.base.is_row() => self.implicit_cast(tree, node),
+            _ => self.expression(tree, id),
+        }
+    }
+
+    pub(super) fn arguments(&mut self, tree: &Tree, ids: &[NodeId]) -> Result<Vec<Expr>> {
+        ids.iter().map(|id| self.argument(tree, *id)).collect()
+    }
+
+    fn implicit_cast(&mut self, tree: &Tree, node: &def::Node) -> Result<Expr> {
+        let value = self.expression(tree, node.args[0])?;
+        self.exprs.coerce(value, node.ty.base)
+    }
+
+    fn lower_operator(&mut self, tree: &Tree, node: &def::Node, symbol: &str) -> Result<Expr> {
+        let [left, right] = node.args[..] else {
+            return self.arguments(tree, &node.args).and_then(|args| self.exprs.operation(tree, node, args));
         };
-        self.not_if(negated, test?)
-    }
 
-    fn null_test(&mut self, inner: &Ast, wanted: bool) -> Result<Expr> {
-        let value = self.bind(inner)?;
-        match value.ty.base {
-            ty if ty.is_row() => self.test(Op::FieldsAreNull(wanted), vec![value]),
-            _ => self.not_if(!wanted, self.test(Op::IsNull, vec![value])?),
-        }
-    }
-
-    fn truth_test(&mut self, inner: &Ast, op: Op, construct: &str) -> Result<Expr> {
-        let value = self.condition(inner, construct)?;
-        self.test(op, vec![value])
-    }
-
-    /// A name, or one of the reserved words that are values.
-    fn word(&mut self, ident: &ast::Ident) -> Result<Expr> {
-        const VALUES: [&str; 6] =
-            ["current_role", "current_schema", "current_catalog", "current_user", "session_user", "user"];
-        let is = |word: &str| ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word);
-        match VALUES.into_iter().find(|word| is(word)) {
-            Some(function) => self.call(function, Vec::new()),
-            // Unlike in PostgreSQL 16, it is not reserved, so a column of this name wins.
-            None if is("system_user") => match self.identifier(std::slice::from_ref(ident)) {
-                Err(error) if error.code == code::UNDEFINED_COLUMN => self.call("system_user", Vec::new()),
-                found => found,
-            },
-            None if is("default") => fail(code::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
-            None => self.identifier(std::slice::from_ref(ident)),
-        }
-    }
-
-    /// `t.*` as one value.
-    pub(super) fn row_named(&mut self, name: &ast::ObjectName) -> Result<Expr> {
-        let parts = name_parts(name)?;
-        let row = self.item(&parts).map(|item| self.whole_row(item));
-        let row = self.or_variable(&parts, row)?;
-        self.use_columns(&row).map(|()| self.record(name, row))
-    }
-
-    fn typed_literal(&mut self, literal: &ast::TypedString) -> Result<Expr> {
-        let to = self.named_type(&literal.data_type)?;
-        let value = self.recorded_literal(&literal.value)?;
-        self.cast_explicitly(value, to)
-    }
-
-    fn explicit_cast(&mut self, expr: &Ast, name: &ast::DataType) -> Result<Expr> {
-        let to = self.named_type(name)?;
-        if self.is_pinned_coercion(name) {
-            return self.bind(expr).and_then(|value| self.coerce(value, to.base));
-        }
-
-        let value = match (unnested(expr), to.base.element()) {
-            (syntax @ Ast::Array(array), Some(element)) => {
-                self.array(&array.elem, Some(element)).map(|array| self.record(syntax, array))?
-            }
-            _ => self.bind(expr)?,
-        };
-        let value = self.record_user_cast(name, value, to.base)?;
-        self.cast_explicitly(value, to)
-    }
-
-    fn cast_explicitly(&mut self, value: Expr, to: Type) -> Result<Expr> {
-        // A polymorphic type only checks the value's kind. Those that need an array, an enum or a range drop its domain.
-        if to.base.is_polymorphic()
-            && value.ty.base != PgType::Unknown
-            && Polymorphism::fits(&[to.base], &[value.ty.base])
+        let value = self.argument(tree, left)?;
+        if let NodeKind::Subquery(def::SubqueryKind::Scalar, query) = tree[uncast(tree, right)].kind
+            && value.op == Op::Row
+            && is_constructor(tree, left)
         {
-            if self.recorder().is_some() {
-                return Err(SqlError::unsupported(format!("a cast to {} in a stored definition", to.base)));
-            }
-            let base = Type { domain: None, ..value.ty.clone() };
-            let keeps_domain = matches!(
-                to.base,
-                PgType::AnyElement | PgType::AnyNonArray | PgType::CompatibleElement | PgType::CompatibleNonArray
-            );
-            return if keeps_domain || value.ty.domain.is_none() { Ok(value) } else { self.relabel(value, base) };
+            return self.compare_with_row_of(tree, value, symbol, query);
         }
-
-        let mut value = self.cast(value, &to, CastContext::Explicit)?;
-        value.ty.hides_typmod = to.typmod < 0 && to.domain.is_none() && value.ty.typmod >= 0;
-        if value.ty.domain == to.domain { Ok(value) } else { self.relabel(value, to) }
+        let args = vec![value, self.argument(tree, right)?];
+        self.exprs.operation(tree, node, args)
     }
 
-    /// Subscripts and fields.
-    fn indirection(&mut self, root: &Ast, mut chain: &[AccessExpr]) -> Result<Expr> {
-        if let ([AccessExpr::Dot(Ast::Identifier(pin))], true) = (chain, self.pinned.is_some()) {
-            return self.pinned_field(root, &pin.value);
-        }
+    /// `element` is the type that a following cast wants of the elements.
+    fn array(&mut self, tree: &Tree, node: &def::Node, element: Option<PgType>) -> Result<Expr> {
+        let items = node.args.iter().map(|item| self.array_element(tree, *item, element)).collect::<Result<_>>()?;
+        self.exprs.array(items, element)
+    }
 
-        let mut value = match root {
-            Ast::Identifier(first) => {
-                let mut parts = vec![first.clone()];
-                while let [AccessExpr::Dot(Ast::Identifier(part)), rest @ ..] = chain {
-                    parts.push(part.clone());
-                    chain = rest;
-                }
-                self.identifier(&parts).map(|column| self.record(root, column))?
-            }
-            other => self.bind(other)?,
+    /// An expression that passes that type on, if it is `ARRAY[…]`.
+    fn array_element(&mut self, tree: &Tree, id: NodeId, element: Option<PgType>) -> Result<Expr> {
+        match &tree[uncast(tree, id)] {
+            node if node.kind == NodeKind::Array => level(|| self.array(tree, node, element)),
+            _ => self.expression(tree, id),
+        }
+    }
+
+    /// `(f()).*` is consecutive fields of one node. That is lowered once, so all columns come from the same call.
+    fn field(&mut self, tree: &Tree, id: NodeId, field: &FieldRef) -> Result<Expr> {
+        let has_same_row = |other: usize| tree.nodes.get(other).is_some_and(|other| other.args == tree[id].args);
+        let row = match self.tree.last_field.take().filter(|(last, _)| last.0 + 1 == id.0 && has_same_row(last.0)) {
+            Some((_, row)) => row,
+            None => self.expression(tree, tree[id].args[0])?,
         };
-        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
-        for accesses in chain.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
-            let part = match &accesses[0] {
-                AccessExpr::Dot(Ast::Identifier(name)) if self.may_be_computed(name) => {
-                    field_named(self.with_fields(&value.ty), value.clone(), &normalize(name))
-                        .or_else(|missing| self.computed_field(value, name, missing))?
-                }
-                AccessExpr::Dot(Ast::Identifier(name)) => {
-                    field_named(self.with_fields(&value.ty), value, &normalize(name))?
-                }
-                AccessExpr::Dot(other) => {
-                    return fail(code::SYNTAX_ERROR, format!("syntax error at or near \"{other}\""));
-                }
-                AccessExpr::Subscript(_) => self.subscripted(value, accesses)?,
-            };
-            value = self.record(&accesses[0], part);
-        }
-        Ok(value)
-    }
-}
 
-/// What stands within parentheses.
-pub(super) fn unnested(mut expr: &Ast) -> &Ast {
-    while let Ast::Nested(inner) = expr {
-        expr = inner;
-    }
-    expr
-}
-
-/// `ROW(…)`.
-pub(super) fn row(fields: Vec<Expr>) -> Expr {
-    Output::row((1..).zip(fields).map(|(number, expr)| Output { name: format!("f{number}"), expr }).collect())
-}
-
-/// The fields of a row, each by itself.
-pub(super) fn fields_of(binder: &Binder<'_>, value: &Expr) -> Result<Vec<Output>> {
-    let fields = binder.with_fields(&value.ty).fields.filter(|_| value.ty.base.is_row());
-    let Some(fields) = fields else {
-        return fail(code::WRONG_OBJECT_TYPE, format!("type {} is not composite", value.ty.base));
-    };
-    let field = |(place, field): (usize, &sql_types::Field)| Output {
-        name: field.name.clone(),
-        expr: match &value.op {
-            Op::Row => value.args[place].clone(),
-            Op::Const(Datum::Null) => Expr::constant(Datum::Null, field.ty.clone()),
-            _ => Expr::new(Op::Field(place), vec![value.clone()], field.ty.clone()),
-        },
-    };
-    Ok(fields.iter().enumerate().map(field).collect())
-}
-
-pub(super) fn field_named(ty: Type, value: Expr, name: &str) -> Result<Expr> {
-    if !ty.base.is_row() {
-        let message =
-            format!("column notation .{name} applied to type {}, which is not a composite type", value.ty.base);
-        return fail(code::WRONG_OBJECT_TYPE, message);
-    }
-    let fields = ty.fields.unwrap_or_default();
-    match fields.iter().position(|field| field.name == name) {
-        Some(place) => Ok(Expr::new(Op::Field(place), vec![value], fields[place].ty.clone())),
-        None if ty.base != PgType::Record => {
-            fail(code::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type {}", ty.base))
-        }
-        None => fail(code::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type")),
+        self.tree.last_field = has_same_row(id.0 + 1).then(|| (id, row.clone()));
+        self.exprs.field(row, field)
     }
 }

@@ -1,18 +1,19 @@
 //! GROUP BY: its keys and sets, and the rule that what stands above it uses nothing else of the rows.
 
+use sql_catalog::definition::{self as def, Key, Tree};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_types::PgType;
-use sqlparser::ast::{self, Expr as Ast};
 
-use super::coerce::check_comparable;
-use super::expression::unnested;
-use super::literal::integer;
-use super::order::{Computed, output_named};
-use super::scope::Item;
-use super::scope::{Scope, visible};
-use super::sort_keys::Compared;
-use super::{Binder, Clause, Output, Result, fail, normalize};
+use super::Binder;
+use super::item::Item;
+use super::order::Computed;
+use super::scope::Scope;
+use crate::errors::{Result, fail};
+use crate::expressions::coerce::check_comparable;
+use crate::expressions::columns::{Clause, Output};
+use crate::expressions::literal::integer;
+use crate::expressions::sort_keys::{Compared, nondeterministic};
 use crate::tree::{Aggregate, ColumnId, Comparison, Expr, Node, Op, Rel};
 
 /// PostgreSQL's limits.
@@ -36,17 +37,18 @@ impl Scope {
 }
 
 impl Binder<'_> {
-    pub(super) fn group_by(&mut self, clause: &ast::GroupByExpr, outputs: &mut [Output]) -> Result<Grouping> {
-        let elements = match clause {
-            ast::GroupByExpr::Expressions(elements, modifiers) if modifiers.is_empty() => elements,
-            other => return Err(SqlError::unsupported(other)),
-        };
+    pub(super) fn group_by(
+        &mut self,
+        tree: &Tree,
+        elements: &[def::Grouping],
+        outputs: &mut [Output],
+    ) -> Result<Grouping> {
         let is_written = !elements.is_empty();
         let written = outputs.iter().filter(|_| is_written).map(|output| (output.expr.clone(), None)).collect();
         let mut grouping = Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written, outputs: written };
         for element in elements {
-            let sets =
-                self.in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(element, outputs, &mut grouping))?;
+            let sets = self
+                .in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(tree, element, outputs, &mut grouping))?;
             check_set_count(sets.len() * grouping.sets.len())?;
             grouping.sets =
                 grouping.sets.iter().flat_map(|before| sets.iter().map(|set| [&before[..], set].concat())).collect();
@@ -56,49 +58,47 @@ impl Binder<'_> {
 
     fn sets_of(
         &mut self,
-        element: &Ast,
+        tree: &Tree,
+        element: &def::Grouping,
         outputs: &mut [Output],
         grouping: &mut Grouping,
     ) -> Result<Vec<Vec<ColumnId>>> {
-        if let Ast::GroupingSets(members) = element {
-            let mut sets = Vec::new();
-            for member in members {
-                match &member[..] {
-                    [only] => sets.extend(level(|| self.sets_of(only, outputs, grouping))?),
-                    list => {
-                        sets.push(list.iter().map(|key| self.group_key(key, outputs, grouping)).collect::<Result<_>>()?)
-                    }
+        let lists = match element {
+            def::Grouping::Keys(keys) => std::slice::from_ref(keys),
+            def::Grouping::Rollup(lists) | def::Grouping::Cube(lists) => lists,
+            def::Grouping::Sets(members) => {
+                let mut sets = Vec::new();
+                for member in members {
+                    sets.extend(level(|| self.sets_of(tree, member, outputs, grouping))?);
+                    check_set_count(sets.len())?;
                 }
-                check_set_count(sets.len())?;
+                return Ok(sets);
             }
-            return Ok(sets);
-        }
-        let mut set = |exprs: &[Ast]| {
-            exprs.iter().map(|expr| self.group_key(expr, outputs, grouping)).collect::<Result<Vec<_>>>()
         };
-        let lists: Vec<Vec<ColumnId>> = match unnested(element) {
-            Ast::Rollup(lists) | Ast::Cube(lists) => lists.iter().map(|list| set(list)).collect::<Result<_>>()?,
-            Ast::Tuple(list) => vec![set(list)?],
-            one => vec![set(std::slice::from_ref(one))?],
-        };
+        let set = |keys: &Vec<Key>| keys.iter().map(|key| self.group_key(tree, *key, outputs, grouping)).collect();
+        let lists: Vec<Vec<ColumnId>> = lists.iter().map(set).collect::<Result<_>>()?;
+
         let subset = |bits: usize| {
             lists.iter().enumerate().filter(|(at, _)| bits >> at & 1 == 0).flat_map(|(_, list)| list.clone()).collect()
         };
         Ok(match element {
-            Ast::Rollup(_) => (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect(),
-            Ast::Cube(_) if lists.len() > CUBE_MAX => {
+            def::Grouping::Rollup(_) => (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect(),
+            def::Grouping::Cube(_) if lists.len() > CUBE_MAX => {
                 return fail(code::TOO_MANY_COLUMNS, "CUBE is limited to 12 elements");
             }
-            Ast::Cube(_) => (0..1 << lists.len()).map(subset).collect(),
+            def::Grouping::Cube(_) => (0..1 << lists.len()).map(subset).collect(),
             _ => lists,
         })
     }
 
-    /// A name is that of an input column before it is that of an output column.
-    fn group_key(&mut self, expr: &Ast, outputs: &mut [Output], grouping: &mut Grouping) -> Result<ColumnId> {
-        let is_input = matches!(unnested(expr), Ast::Identifier(name) if visible(&self.scope().items).any(|column| column.name == normalize(name)));
-        let place = if is_input { None } else { output_named(expr, outputs, "GROUP BY")? };
-        let key = self.key_expr(expr, place, outputs)?;
+    fn group_key(
+        &mut self,
+        tree: &Tree,
+        key: Key,
+        outputs: &mut [Output],
+        grouping: &mut Grouping,
+    ) -> Result<ColumnId> {
+        let (key, place) = self.key_expr(tree, key, outputs)?;
         let scope = self.scope();
         if key.uses(|id| scope.is_aggregate(id)) {
             return fail(code::GROUPING_ERROR, "aggregate functions are not allowed in GROUP BY");
@@ -108,7 +108,7 @@ impl Binder<'_> {
         }
         check_comparable(&key.ty, "equality")?;
         if key.as_const().is_none() {
-            let key = self.collated(key, Compared::Equality)?;
+            let key = self.exprs.collated(key, Compared::Equality)?;
             let place = place.filter(|_| key.ty.base != PgType::Collated);
             return Ok(self.key_column(key, place, outputs, grouping));
         }
@@ -156,7 +156,7 @@ impl Binder<'_> {
             return Ok(());
         }
         if let Some(id) = grouping.keys.find_collated(expr) {
-            *expr = self.uncollated(self.column(id), &expr.ty)?;
+            *expr = self.exprs.uncollated(self.column(id), &expr.ty)?;
             return Ok(());
         }
         let used = match &expr.op {
@@ -165,7 +165,7 @@ impl Binder<'_> {
             _ => &[],
         };
         for id in used.iter().copied().filter(|id| !later.contains(id)) {
-            if self.columns[id].depth == self.depth()
+            if self.exprs.columns[id].depth == self.depth()
                 && !self.scope().is_aggregate(id)
                 && !grouping.keys.ids().contains(&id)
             {
@@ -183,14 +183,12 @@ impl Binder<'_> {
         });
         let is_grouped = |key: &ColumnId| {
             let column = self.column(*key);
-            let own = self.collated(column, Compared::Equality).ok().and_then(|own| grouping.keys.find(&own));
+            let own = self.exprs.collated(column, Compared::Equality).ok().and_then(|own| grouping.keys.find(&own));
             grouping.sets.iter().all(|set| set.contains(key) || own.is_some_and(|own| set.contains(&own)))
         };
         let name = match found {
             Some((item, _)) if self.declared_key(item, id).is_some_and(|key| key.iter().all(is_grouped)) => {
-                if let Some(mut recording) = self.recorder() {
-                    recording.grouped_tables.extend(item.relation.filter(|id| *id >= sql_catalog::FIRST_USER_ID));
-                }
+                self.grouped_tables.extend(item.relation.filter(|id| *id >= sql_catalog::FIRST_USER_ID));
                 None
             }
             Some((item, column)) => Some(format!("{}.{}", item.name.as_deref().unwrap_or("unnamed"), column.name)),
@@ -199,7 +197,7 @@ impl Binder<'_> {
             None => Some("?column?".to_owned()),
         };
         if name.is_some() && grouping.keys.find_collated(&self.column(id)).is_some() {
-            return Err(super::sort_keys::nondeterministic("a grouping column that a subquery uses"));
+            return Err(nondeterministic("a grouping column that a subquery uses"));
         }
         if let Some(name) = name {
             let message =
@@ -213,7 +211,7 @@ impl Binder<'_> {
 
     /// The columns of an item's immediate primary key, without an implicit region. `id` is any column of the item.
     fn declared_key(&self, item: &Item, id: ColumnId) -> Option<Vec<ColumnId>> {
-        let table = self.columns[id].origin.as_ref().map(|(table, _)| table);
+        let table = self.exprs.columns[id].origin.as_ref().map(|(table, _)| table);
         let implicit = table.map_or(0, |table| table.primary.implicit_columns);
         let stored_key = item.key.get(implicit..).filter(|key| !key.is_empty())?;
 
@@ -226,7 +224,8 @@ impl Binder<'_> {
         });
         let Some(index) = secondary else { return Some(stored_key.to_vec()) };
 
-        let stored_id = |id: &ColumnId| self.columns[*id].origin.as_ref().map(|(table, at)| table.columns[*at].id);
+        let stored_id =
+            |id: &ColumnId| self.exprs.columns[*id].origin.as_ref().map(|(table, at)| table.columns[*at].id);
         let columns = item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column());
         index.declared_column_ids().map(|wanted| columns.clone().find(|id| stored_id(id) == Some(wanted))).collect()
     }

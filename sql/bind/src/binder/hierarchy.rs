@@ -12,7 +12,8 @@ use sql_catalog::{Hierarchy, Table};
 use sql_error::stack::level;
 use sql_types::{Datum, PgType};
 
-use super::{Binder, Result};
+use super::Binder;
+use crate::errors::Result;
 use crate::tree::{
     ColumnId, Comparison, Expr, Membership, Node, Op, PartitionLevel, Rel, Scan, SetKind, SetOperation, Traits,
 };
@@ -37,7 +38,7 @@ impl Binder<'_> {
     /// A table with its descendants, if it is partitioned or has any.
     pub(crate) fn hierarchy_of(&self, table: &Arc<Table>) -> Option<Arc<Hierarchy>> {
         // A definition refers only to the named table.
-        self.recording.is_none().then(|| Hierarchy::of(self.context.catalog, self.context.session, table)).flatten()
+        (!self.exprs.is_defining).then(|| Hierarchy::of(self.context.catalog, self.context.session, table)).flatten()
     }
 
     /// New columns for the locator of a row.
@@ -76,7 +77,9 @@ impl Binder<'_> {
 
         let mut bound = bound?;
         let rel = rel_of(&mut bound);
-        if matches!(self.values, ParamValues::Awaited) && (!self.params.is_empty() || self.has_variables()) {
+        if matches!(self.exprs.values, ParamValues::Awaited)
+            && (!self.exprs.params.is_empty() || self.exprs.variables.is_routine())
+        {
             self.dependence.analyze(rel, self.depth() > 0 || self.subplans > 0);
         }
         if !pending.is_empty() {

@@ -12,14 +12,16 @@ use sql_catalog::{Command, Table, ViewDefinition};
 use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::scope::Item;
-use super::{Binder, RelationRead, Result};
+use super::Binder;
+use super::item::Item;
+use crate::errors::Result;
+use crate::expressions::relation_read::RelationRead;
 use crate::tree::{ColumnId, Effect, Expr, Node, Op, Rel, Traits};
 
 impl Binder<'_> {
     /// The condition under which a role may read a row like this one, and the columns that stand for the row.
     pub fn read_policy(&mut self, table: &Arc<Table>, role: u32, row: &[Datum]) -> Result<(Vec<ColumnId>, Expr)> {
-        self.rights.roles = self.context.catalog.enabled_roles(role, self.context.session.database_id);
+        self.exprs.rights.roles = self.context.catalog.enabled_roles(role, self.context.session.database_id);
 
         let mut columns = self.row_of(table);
         for locator in row.iter().skip(columns.len()) {
@@ -40,7 +42,7 @@ impl Binder<'_> {
     pub fn rows_for(&mut self, role: u32, table: u32, is_only: bool, columns: &[u32]) -> Result<(Rel, Vec<Expr>)> {
         let catalog = self.context.catalog;
         let table = catalog.table(table).ok_or_else(|| SqlError::denied("the relation was dropped"))?;
-        self.rights.roles = catalog.enabled_roles(role, self.context.session.database_id);
+        self.exprs.rights.roles = catalog.enabled_roles(role, self.context.session.database_id);
         let (rel, item) = self.read(table, is_only, None)?;
 
         let mut outputs = Vec::new();
@@ -61,13 +63,13 @@ impl Binder<'_> {
         let read = Arc::new(RelationRead {
             table: table.clone(),
             is_only,
-            role: self.rights.roles.id,
-            is_direct: self.rights.checks_names,
+            role: self.exprs.rights.roles.id,
+            is_direct: self.exprs.rights.checks_names,
             nested: self.past_reads[first_nested..].to_vec(),
             is_used: table.columns.iter().map(|_| AtomicBool::new(false)).collect(),
         });
         for id in item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column()) {
-            self.columns[id].past_read = Some(read.clone());
+            self.exprs.columns[id].past_read = Some(read.clone());
         }
         self.past_reads.push(read);
     }
@@ -92,9 +94,9 @@ impl Binder<'_> {
     ) -> Result<Rel> {
         // A role could use a policy of its own to reveal what another role's routine returned in the past.
         let is_foreign = !self.context.catalog.enabled_in(self.context.session).has(table.owner);
-        let outer = std::mem::replace(&mut self.rights.is_rechecked, is_foreign);
+        let outer = std::mem::replace(&mut self.exprs.rights.is_rechecked, is_foreign);
         let condition = self.policies(table, columns, Command::Select, false);
-        self.rights.is_rechecked = outer;
+        self.exprs.rights.is_rechecked = outer;
         let condition = condition?;
 
         let mut used = BTreeSet::new();
@@ -107,13 +109,13 @@ impl Binder<'_> {
 
         // The second test relies on the first having run. Depending on some column keeps it above the barrier.
         let mut args = vec![self.column(columns[table.primary_positions.first().copied().unwrap_or(0)])];
-        args.extend([table.id, self.rights.roles.id].map(|id| Expr::constant(Datum::Oid(id), PgType::Oid)));
+        args.extend([table.id, self.exprs.rights.roles.id].map(|id| Expr::constant(Datum::Oid(id), PgType::Oid)));
         args.extend(columns.iter().map(|id| match used.contains(id) {
             true => self.column(*id),
             false => Expr::constant(Datum::Null, PgType::Bool),
         }));
 
-        self.calls_routines = true;
+        self.exprs.calls_routines = true;
         Ok(rel.filter(vec![Expr::new(Op::Effect(Effect::CurrentPolicy), args, PgType::Bool)]).then(Node::Barrier))
     }
 }

@@ -6,18 +6,21 @@
 //! evaluated, and an index accepts a function whose body is immutable.
 
 use shortcuts::Shortcut;
+use sql_catalog::definition::{QueryId, Tree};
 use sql_catalog::{Language, Privileges, RoutineVolatility};
+use sql_error::SqlError;
 use sql_error::stack::{level, with_room};
-use sql_parser::{Statement, parse};
+use sql_parser::{Statement, StatementKind, parse};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
 
-use super::query::only_expression;
-use super::scope::Scope;
-use super::standard_body::{expand_body, input_variables};
-use super::variable::{Known, Variables};
-use super::{Binder, Clause, Output, Query};
+use super::Binder;
+use super::query::Query;
+use super::standard_body::{input_variables, is_expression, only_target, stored_statements};
+use crate::expressions::ExprBuilder;
+use crate::expressions::columns::{Clause, Output};
 use crate::tree::{ColumnId, Expr, Node, Op, Rel, RoutineCall, SubqueryKind, Traits};
+use crate::variables::{Known, Variables};
 
 /// Limit on functions that are inlined into each other.
 const DEPTH_MAX: usize = 4;
@@ -34,7 +37,7 @@ struct Inlinable {
     levels: usize,
 }
 
-impl Binder<'_> {
+impl ExprBuilder<'_> {
     fn inlinable(&self, call: &RoutineCall, args: &[Expr]) -> Option<Inlinable> {
         let routine = &call.routine;
         let depth = if let Known::Arguments(.., depth) = self.variables { depth + 1 } else { 1 };
@@ -48,12 +51,12 @@ impl Binder<'_> {
             && !(routine.is_procedure || routine.is_security_definer)
             && routine.settings.is_empty()
             && call.result.base != PgType::Void;
-        // A definition must record its call. A legacy view is bound with another search path than its functions.
+        // A new definition is checked with its calls. A legacy view is bound with another search path than its functions.
         let is_allowed_here = self.inlines
             && depth <= DEPTH_MAX
-            && self.recording.is_none()
-            && !self.is_defining_view()
-            && self.views.definition.is_none_or(|view| view.query.resolved().is_some());
+            && !self.is_defining
+            && !self.views.is_defining
+            && self.views.legacy().is_none();
         let may_execute =
             || self.context.catalog.enabled_in(self.context.session).may(routine.securable(), Privileges::EXECUTE);
         // The body must see its parameters' collations, which may not be those of the arguments.
@@ -70,7 +73,7 @@ impl Binder<'_> {
             return None;
         }
 
-        let statements = expand_body(routine).or_else(|| parse(&routine.body).ok())?;
+        let statements = stored_statements(routine).or_else(|| parse(&routine.body).ok())?;
         let [statement] = <[Statement; 1]>::try_from(statements).ok()?;
         let mut variables = input_variables(routine, args.iter().map(|arg| arg.ty.clone()).collect());
         variables.definition = routine.resolved_statements().first().and_then(|stored| stored.resolved()).cloned();
@@ -83,21 +86,25 @@ impl Binder<'_> {
     }
 
     /// The body of a scalar function with these arguments in it, if that does just what a call would.
-    pub(super) fn inlined(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
+    pub(crate) fn inlined(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
         if call.routine.returns_set || call.result.base.relation().is_some() || call.result.base == PgType::Record {
             return None;
         }
         let Inlinable { statement, variables, depth, levels } = self.inlinable(call, args)?;
-        let body = only_expression(&statement)?;
+        if !is_expression(&statement, variables.definition.as_ref()) {
+            return None;
+        }
 
-        let mut inner = Binder::of_statement(self.context, &statement, &[]).pinned_to(variables.definition.as_ref());
-        inner.variables = Known::Arguments(&variables, args, depth);
-        inner.columns = std::mem::take(&mut self.columns);
-        let bound = with_room(levels, || {
-            let value = inner.in_clause(Clause::Plain("a function"), |inner| inner.bind_resolved(body))?;
-            inner.assign_to(value, &call.result, String::new)
-        });
-        self.columns = inner.columns;
+        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        inner.exprs.variables = Known::Arguments(&variables, args, depth);
+        inner.exprs.columns = std::mem::take(&mut self.columns);
+        let lower = |inner: &mut Binder<'_>, tree: &Tree, root: QueryId| {
+            let body = only_target(&tree[root]).ok_or_else(|| SqlError::internal("the body has several columns"))?;
+            let value = inner.in_clause(Clause::Plain("a function"), |inner| inner.typed_expression(tree, body))?;
+            inner.exprs.assign_to(value, &call.result, String::new)
+        };
+        let bound = with_room(levels, || inner.with_statement(&statement.kind, lower));
+        self.columns = inner.exprs.columns;
 
         let mut value = bound.ok().filter(|value| !value.traits.has(Traits::WAITS))?;
         if call.routine.is_strict {
@@ -107,15 +114,15 @@ impl Binder<'_> {
         if args.iter().any(is_wasteful) {
             return None;
         }
-        self.view_levels = self.view_levels.max(levels + inner.view_levels);
+        self.view_levels = self.view_levels.max(levels + inner.exprs.view_levels);
         Some(self.with_unused_arguments(value, args))
     }
 
     /// Keeps the arguments that a body does not use in a branch that is never taken, where GROUP BY may restrict them.
     pub(super) fn with_unused_arguments(&self, body: Expr, args: &[Expr]) -> Expr {
         let may_be_grouped = |id: ColumnId| {
-            let scope = self.scopes.get(self.columns[id].depth);
-            scope.is_some_and(|scope| matches!(scope.clause, Clause::Output | Clause::Grouped(_) | Clause::Sets(_)))
+            let clause = self.clauses.get(self.columns[id].depth);
+            matches!(clause, Some(Clause::Output | Clause::Grouped(_) | Clause::Sets(_)))
         };
         let unused = args.iter().filter(|arg| arg.uses(may_be_grouped) && count(&body, |part| part == *arg) == 0);
         let tests = Vec::from_iter(unused.map(|arg| Expr::test(Op::IsNull, vec![arg.clone()])));
@@ -127,25 +134,29 @@ impl Binder<'_> {
         let null = Expr::constant(Datum::Null, ty.clone());
         Expr::new(Op::Case, vec![Expr::boolean(true), body, Expr::connect(Op::Or, tests), null.clone(), null], ty)
     }
+}
 
+impl Binder<'_> {
     /// A subquery for the call of a scalar function that reads tables. Both use the snapshot of the calling statement.
     pub(super) fn inlined_subquery(&mut self, call: &RoutineCall, args: &[Expr]) -> Option<Expr> {
         // GROUP BY cannot recognize its expressions within a subquery.
         let may_be_grouped = |id: ColumnId| {
-            let scope = self.scopes.get(self.columns[id].depth);
-            scope.is_none_or(|scope| scope.has_group_by && !matches!(scope.clause, Clause::Row("WHERE" | "JOIN/ON")))
+            let depth = self.exprs.columns[id].depth;
+            self.scopes.get(depth).is_none_or(|scope| {
+                scope.has_group_by && !matches!(self.exprs.clauses[depth], Clause::Row("WHERE" | "JOIN/ON"))
+            })
         };
         let is_allowed = self.may_inline_subqueries
-            && !matches!(self.scopes[self.depth()].clause, Clause::Plain(_) | Clause::Row("FROM"))
+            && !matches!(self.exprs.clause(), Clause::Plain(_) | Clause::Row("FROM"))
             && !(call.routine.returns_set || call.result.base.is_row() || call.result.domain.is_some())
             && args.iter().all(|arg| is_infallible(arg) && !arg.uses(may_be_grouped));
         if !is_allowed {
             return None;
         }
 
-        let value = self.with_body_query(call, args, |inner, source, Query { rel, outputs }| {
+        let value = self.with_body_query(call, args, |inner, root, Query { rel, outputs }| {
             let [Output { name, expr }] = <[Output; 1]>::try_from(outputs).ok()?;
-            let expr = inner.assign_to(expr, &call.result, String::new).ok()?;
+            let expr = inner.exprs.assign_to(expr, &call.result, String::new).ok()?;
             let first = [1, 0].map(|count| Expr::constant(Datum::Int8(count), PgType::Int8));
             let rel = match &rel.node {
                 Node::Aggregate(groups) if groups.keys.is_empty() && groups.sets.is_none() => rel,
@@ -153,7 +164,7 @@ impl Binder<'_> {
             };
 
             let query = Query { rel, outputs: vec![Output { name, expr }] };
-            let value = inner.enclose(SubqueryKind::Scalar, source, query, Vec::new(), call.result.clone());
+            let value = inner.enclose(SubqueryKind::Scalar, root, query, Vec::new(), call.result.clone());
             (!inner.tables.is_empty() && !value.is_volatile() && Shortcut::SubqueryInlining.is_taken()).then_some(value)
         })?;
 
@@ -162,7 +173,7 @@ impl Binder<'_> {
         // An aggregate's query level, and the check for ungrouped columns, depend on all arguments.
         let used = value.columns();
         let unused = Vec::from_iter(args.iter().filter(|arg| arg.uses(|id| !used.contains(&id))).cloned());
-        Some(self.with_unused_arguments(value, &unused))
+        Some(self.exprs.with_unused_arguments(value, &unused))
     }
 
     /// The query of a set-returning function in FROM, with its outputs in `columns`.
@@ -175,7 +186,7 @@ impl Binder<'_> {
 
         self.with_body_query(callee, args, |inner, _, Query { rel, outputs }| {
             let fits = |(id, value): &(ColumnId, Expr)| {
-                let (declared, actual) = (&inner.columns[*id].ty, &value.ty);
+                let (declared, actual) = (&inner.exprs.columns[*id].ty, &value.ty);
                 (declared.base, declared.domain) == (actual.base, actual.domain)
                     && (declared.typmod < 0 || declared.typmod == actual.typmod)
             };
@@ -190,31 +201,35 @@ impl Binder<'_> {
         &mut self,
         call: &RoutineCall,
         args: &[Expr],
-        adapt: impl FnOnce(&mut Binder<'_>, &ast::Query, Query) -> Option<T>,
+        adapt: impl FnOnce(&mut Binder<'_>, QueryId, Query) -> Option<T>,
     ) -> Option<T> {
         // A policy's function may read its own table.
-        if call.routine.volatility == RoutineVolatility::Volatile || self.is_within_view() {
+        if call.routine.volatility == RoutineVolatility::Volatile || self.exprs.views.is_within() {
             return None;
         }
-        let Inlinable { statement, variables, depth, levels } = self.inlinable(call, args)?;
-        let Some(ast::Statement::Query(source)) = statement.ast() else { return None };
+        let Inlinable { statement, variables, depth, levels } = self.exprs.inlinable(call, args)?;
+        if !matches!(
+            **statement.kind,
+            StatementKind::Sql(ast::Statement::Query(_)) | StatementKind::Stored { modifies_rows: false, .. }
+        ) {
+            return None;
+        }
 
-        let mut inner = Binder::of_statement(self.context, &statement, &[]).pinned_to(variables.definition.as_ref());
-        inner.variables = Known::Arguments(&variables, args, depth);
-        inner.columns = std::mem::take(&mut self.columns);
-        // These scopes allow no aggregates, so one that would belong to the caller's query fails to bind.
-        inner.scopes = self.scopes.iter().map(|_| Scope::default()).collect();
-        inner.subplans = self.subplans;
-        inner.values = self.values;
+        // The same body has another meaning in each call.
+        let mut inner = Binder::of_statement(self.context, &statement, &[]);
+        inner.continue_from(self, (call.routine.id, format!("{:?}", (args, &call.result))));
+        inner.exprs.variables = Known::Arguments(&variables, args, depth);
+        inner.exprs.values = self.exprs.values;
         inner.hierarchies = std::mem::take(&mut self.hierarchies);
 
         let adapted = with_room(levels, || {
             // Equal arguments would have merged grouping keys that the body tells apart.
-            let query =
-                inner.resolved_query(source).ok().filter(|query| args.is_empty() || !has_grouping_sets(query))?;
-            adapt(&mut inner, source, query).filter(|_| !(inner.has_effects() || inner.changes_settings))
+            let lowered =
+                inner.with_statement(&statement.kind, |inner, tree, root| Ok((root, inner.typed_query(tree, root)?)));
+            let (root, query) = lowered.ok().filter(|(_, query)| args.is_empty() || !has_grouping_sets(query))?;
+            adapt(&mut inner, root, query).filter(|_| !(inner.has_effects() || inner.exprs.changes_settings))
         });
-        self.columns = inner.columns;
+        self.exprs.columns = inner.exprs.columns;
         self.hierarchies = inner.hierarchies;
         let adapted = adapted?;
 
@@ -223,8 +238,8 @@ impl Binder<'_> {
         self.scanned.extend(&inner.tables);
         self.tables.append(&mut inner.tables);
         self.past_reads.append(&mut inner.past_reads);
-        self.measures_relations |= inner.measures_relations;
-        self.view_levels = self.view_levels.max(levels + inner.view_levels);
+        self.exprs.measures_relations |= inner.exprs.measures_relations;
+        self.exprs.view_levels = self.exprs.view_levels.max(levels + inner.exprs.view_levels);
         Some(adapted)
     }
 }

@@ -11,74 +11,55 @@
 //! As in PostgreSQL, a subquery locks its rows itself if it has a LIMIT, which counts those that are not skipped, or a locking clause
 //! of its own.
 
-use std::sync::Arc;
-
-use sql_catalog::{Hierarchy, Table};
+use sql_catalog::definition::{self as def, Body, LockStrength, QueryId, RangeId, Select, Tree};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sqlparser::ast::{self, LockType, NonBlock, SetExpr};
 
-use super::scope::Item;
-use super::{Binder, Output, Query, Result, fail, name_parts};
+use super::Binder;
+use super::item::{Item, Lockable, SubqueryLocks};
+use super::query::Query;
+use crate::errors::{Result, fail};
+use crate::expressions::columns::Output;
 use crate::tree::{ColumnId, Expr, LockPhase, LockWait, LockedTable, Node, Rel, RowLock, Traits};
 
 /// What a locking clause asks for.
 #[derive(Clone, Copy)]
 pub(super) struct LockMode {
-    strength: RowLock,
+    strength: LockStrength,
     wait: LockWait,
 }
 
 /// The locking clauses of one SELECT.
 #[derive(Default)]
 pub(super) struct Locks {
-    /// Its own, each with the name behind OF.
-    written: Vec<(Option<String>, LockMode)>,
+    /// Its own, each with the entry after OF.
+    written: Vec<(Option<RangeId>, LockMode)>,
     /// What the query asks for in whose FROM it stands.
     pushed_down: Option<LockMode>,
     /// What it tells that query, once it is bound.
     result: SubqueryLocks,
 }
 
-/// What has become of a clause that was pushed down into a view or a subquery.
-#[derive(Clone, Default)]
-pub(super) struct SubqueryLocks {
-    /// It has met a table, at whatever depth.
-    has_tables: bool,
-    /// The tables whose rows are left for the query around it to lock.
-    pulled_up: Vec<LockedTable>,
-}
-
-/// What something in FROM is, as far as locks care.
-#[derive(Clone, Default)]
-pub(super) enum Lockable {
-    /// Its rows are stored nowhere: a function, a WITH query.
-    #[default]
-    Nothing,
-    Table(Arc<Table>),
-    /// A table with its descendants.
-    Hierarchy(Arc<Hierarchy>),
-    /// A view, too.
-    Subquery(SubqueryLocks),
-    /// A join with an alias, which hides these from all but the locking clauses.
-    Join(Vec<Item>),
-}
-
 impl Locks {
-    fn clauses(&self) -> impl Iterator<Item = (Option<&str>, LockMode)> {
-        let written = self.written.iter().map(|(of, mode)| (of.as_deref(), *mode));
-        written.chain(self.pushed_down.map(|mode| (None, mode)))
+    /// Takes in the clauses of the SELECT, before its FROM is lowered.
+    pub fn add(&mut self, locks: &[def::Lock]) {
+        self.written.extend(locks.iter().map(|lock| {
+            let wait = match lock.wait {
+                def::LockWait::Wait => LockWait::Wait,
+                def::LockWait::SkipLocked => LockWait::SkipLocked,
+                def::LockWait::NoWait => LockWait::NoWait,
+            };
+            (lock.of, LockMode { strength: lock.strength, wait })
+        }));
     }
 
-    /// The lock mode of the FROM item that follows `earlier`. As in PostgreSQL, `OF name` covers only the first item of
-    /// that name.
-    pub fn mode_of_next(&self, name: Option<&str>, earlier: &[Item]) -> Option<LockMode> {
-        self.mode_of(name.filter(|name| !self.written.is_empty() && first_named(name, earlier).is_none()))
+    fn clauses(&self) -> impl Iterator<Item = (Option<RangeId>, LockMode)> {
+        self.written.iter().copied().chain(self.pushed_down.map(|mode| (None, mode)))
     }
 
-    /// The strongest of what is asked for what has this name in FROM.
-    fn mode_of(&self, name: Option<&str>) -> Option<LockMode> {
-        let modes = self.clauses().filter(|(of, _)| of.is_none() || *of == name).map(|(_, mode)| mode);
+    /// The strongest mode that is asked for a range entry.
+    pub fn mode_of(&self, range: Option<RangeId>) -> Option<LockMode> {
+        let modes = self.clauses().filter(|(of, _)| of.is_none() || *of == range).map(|(_, mode)| mode);
         modes.reduce(|one, other| LockMode {
             strength: one.strength.max(other.strength),
             wait: one.wait.max(other.wait),
@@ -86,15 +67,14 @@ impl Locks {
     }
 
     /// Adds the tables that are locked among these items. Answers whether they have any, be it one that a subquery locks itself.
-    /// `from` is the whole FROM list.
-    fn gather(&self, from: &[Item], items: &[Item], is_nullable: bool, tables: &mut Vec<LockedTable>) -> Result<bool> {
+    fn gather(&self, items: &[Item], is_nullable: bool, tables: &mut Vec<LockedTable>) -> Result<bool> {
         let mut has_tables = false;
         for item in items {
             let is_nullable = is_nullable || item.is_present.is_some();
-            let is_first = |name: &&str| first_named(name, from).is_some_and(|first| std::ptr::eq(first, item));
-            let strength = match (&item.lockable, self.mode_of(item.name.as_deref().filter(is_first))) {
+
+            let strength = match (&item.lockable, self.mode_of(item.range)) {
                 (Lockable::Join(hidden), _) => {
-                    has_tables |= level(|| self.gather(from, hidden, is_nullable, tables))?;
+                    has_tables |= level(|| self.gather(hidden, is_nullable, tables))?;
                     continue;
                 }
                 (Lockable::Table(table), Some(_)) if table.kind().has_query() => {
@@ -106,7 +86,7 @@ impl Locks {
                         table: table.clone(),
                         hierarchy: None,
                         key: item.key.clone(),
-                        strength,
+                        strength: row_lock(strength),
                         wait,
                         phase: LockPhase::Both,
                     });
@@ -118,7 +98,7 @@ impl Locks {
                         table,
                         hierarchy,
                         key: item.locator.clone(),
-                        strength,
+                        strength: row_lock(strength),
                         wait,
                         phase: LockPhase::Both,
                     });
@@ -131,7 +111,7 @@ impl Locks {
                 _ => continue,
             };
             if is_nullable {
-                let message = format!("{} cannot be applied to the nullable side of an outer join", words(strength));
+                let message = format!("{} cannot be applied to the nullable side of an outer join", strength.clause());
                 return fail(code::FEATURE_NOT_SUPPORTED, message);
             }
             has_tables = true;
@@ -141,69 +121,48 @@ impl Locks {
 }
 
 impl Binder<'_> {
-    /// Takes in the clauses of the SELECT at hand, before its FROM is bound.
-    pub(super) fn note_locks(&mut self, locks: &[ast::LockClause], select: &ast::Select) -> Result<()> {
-        for (place, lock) in locks.iter().enumerate() {
-            let strength = match (lock.lock_type, self.annotations.is_key_lock(select, place)) {
-                (LockType::Share, true) => RowLock::KeyShare,
-                (LockType::Share, false) => RowLock::Share,
-                (LockType::Update, true) => RowLock::NoKeyUpdate,
-                (LockType::Update, false) => RowLock::Update,
-            };
-            let wait = match lock.nonblock {
-                None => LockWait::Wait,
-                Some(NonBlock::SkipLocked) => LockWait::SkipLocked,
-                Some(NonBlock::Nowait) => LockWait::NoWait,
-            };
-            let mut of = lock.of.as_ref().map(name_parts).transpose()?.unwrap_or_default();
-            if of.len() > 1 {
-                return fail(
-                    code::SYNTAX_ERROR,
-                    format!("{} must specify unqualified relation names", words(strength)),
-                );
-            }
-            self.scope().locks.written.push((of.pop(), LockMode { strength, wait }));
-        }
-        Ok(())
-    }
-
     /// Binds a subquery in FROM, or the query of a view, under the locking clause that covers it, if one does.
-    pub(super) fn query_in_from(&mut self, query: &ast::Query, mode: Option<LockMode>) -> Result<(Query, Lockable)> {
+    pub(super) fn query_in_from(
+        &mut self,
+        tree: &Tree,
+        id: QueryId,
+        mode: Option<LockMode>,
+    ) -> Result<(Query, Lockable)> {
         let (bound, locks) = match mode {
-            Some(mode) => level(|| self.with(query, |binder| binder.push_down(query, mode)))?,
-            None => (self.merged_query(query)?, SubqueryLocks::default()),
+            Some(mode) => level(|| self.with(tree, id, |binder| binder.push_down(tree, id, mode)))?,
+            None => (self.merged_query(tree, id)?, SubqueryLocks::default()),
         };
-        Ok((Query { rel: bound.rel, outputs: self.resolve_outputs(bound.outputs)? }, Lockable::Subquery(locks)))
+        Ok((Query { rel: bound.rel, outputs: self.exprs.resolve_outputs(bound.outputs)? }, Lockable::Subquery(locks)))
     }
 
-    fn push_down(&mut self, query: &ast::Query, mode: LockMode) -> Result<(Query, SubqueryLocks)> {
+    fn push_down(&mut self, tree: &Tree, id: QueryId, mode: LockMode) -> Result<(Query, SubqueryLocks)> {
         sql_context::interrupt::check()?;
-        let clause = words(mode.strength);
-        match &*query.body {
-            SetExpr::Select(select) => self.nested(|binder| {
+        let clause = mode.strength.clause();
+        match &tree[id].body {
+            Body::Select(select) => self.nested(|binder| {
                 binder.scope().locks.pushed_down = Some(mode);
-                let bound = binder.select(select, Some(query))?;
+                let bound = binder.select(tree, select, &tree[id])?;
                 Ok((bound, std::mem::take(&mut binder.scope().locks.result)))
             }),
-            SetExpr::SetOperation { .. } => {
+            Body::SetOperation { .. } => {
                 fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} is not allowed with UNION/INTERSECT/EXCEPT"))
             }
             // The parser has merged all others with the query in their parentheses.
-            SetExpr::Query(_) => {
+            Body::Nested(_) => {
                 Err(SqlError::unsupported(format!("{clause} of a query with a second WITH, ORDER BY, LIMIT or OFFSET")))
             }
-            _ => Ok((self.query_behind_with(query)?, SubqueryLocks::default())),
+            _ => Ok((self.query_behind_with(tree, id)?, SubqueryLocks::default())),
         }
     }
 
     /// The tables that the SELECT at hand locks, or leaves for the query around it to lock.
-    pub(super) fn locked_tables(&mut self, select: &ast::Select, is_grouped: bool) -> Result<Vec<LockedTable>> {
+    pub(super) fn locked_tables(&mut self, select: &Select, is_grouped: bool) -> Result<Vec<LockedTable>> {
         let Some((_, first)) = self.scope().locks.clauses().next() else { return Ok(Vec::new()) };
-        let clause = words(first.strength);
+        let clause = first.strength.clause();
         self.locks_rows = Some(clause);
         let scope = self.scope();
         let obstacles = [
-            (select.distinct.is_some(), "DISTINCT clause"),
+            (select.is_distinct || !select.distinct_on.is_empty(), "DISTINCT clause"),
             (is_grouped, "GROUP BY clause"),
             (select.having.is_some(), "HAVING clause"),
             (!scope.aggregates.is_empty(), "aggregate functions"),
@@ -213,16 +172,10 @@ impl Binder<'_> {
         if let Some((_, what)) = obstacles.iter().find(|(is_there, _)| *is_there) {
             return fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} is not allowed with {what}"));
         }
-        for (of, mode) in &scope.locks.written {
-            of.iter().try_for_each(|name| check_named(name, &scope.items, words(mode.strength)))?;
-        }
-        let mut tables = Vec::new();
-        scope.locks.result.has_tables = scope.locks.gather(&scope.items, &scope.items, false, &mut tables)?;
 
-        if let (Some(mut recording), Some(scope)) = (self.recorder(), self.scopes.last()) {
-            let named = scope.locks.written.iter().map(|(of, _)| first_named(of.as_ref()?, &scope.items)?.range);
-            recording.locked.insert(select, named.collect());
-        }
+        let mut tables = Vec::new();
+        scope.locks.result.has_tables = scope.locks.gather(&scope.items, false, &mut tables)?;
+
         Ok(tables)
     }
 
@@ -281,37 +234,11 @@ fn take_top(rel: &mut Rel) -> Node {
     std::mem::replace(rel, input).node
 }
 
-fn words(strength: RowLock) -> &'static str {
+fn row_lock(strength: LockStrength) -> RowLock {
     match strength {
-        RowLock::KeyShare => "FOR KEY SHARE",
-        RowLock::Share => "FOR SHARE",
-        RowLock::NoKeyUpdate => "FOR NO KEY UPDATE",
-        RowLock::Update => "FOR UPDATE",
+        LockStrength::KeyShare => RowLock::KeyShare,
+        LockStrength::Share => RowLock::Share,
+        LockStrength::NoKeyUpdate => RowLock::NoKeyUpdate,
+        LockStrength::Update => RowLock::Update,
     }
-}
-
-/// Checks a name behind OF.
-fn check_named(name: &str, items: &[Item], clause: &str) -> Result<()> {
-    match first_named(name, items).map(|item| &item.lockable) {
-        Some(Lockable::Table(_) | Lockable::Hierarchy(_) | Lockable::Subquery(_)) => Ok(()),
-        Some(Lockable::Join(_)) => fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join")),
-        Some(Lockable::Nothing) => {
-            fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to \"{name}\""))
-        }
-        None => fail(code::UNDEFINED_TABLE, format!("relation \"{name}\" in {clause} clause not found in FROM clause")),
-    }
-}
-
-/// The first item of this name, including those that a join's alias hides.
-fn first_named<'i>(name: &str, items: &'i [Item]) -> Option<&'i Item> {
-    let mut open: Vec<&Item> = items.iter().rev().collect();
-    while let Some(item) = open.pop() {
-        if item.name.as_deref() == Some(name) {
-            return Some(item);
-        }
-        if let Lockable::Join(hidden) = &item.lockable {
-            open.extend(hidden.iter().rev());
-        }
-    }
-    None
 }

@@ -1,15 +1,17 @@
 //! What comes last in a query: DISTINCT, ORDER BY, LIMIT. Outputs that none of these needs are computed for the rows that are left.
 
-use sql_error::{SqlError, code};
+use sql_catalog::definition::{self as def, Body, Key, NodeId, Tree};
+use sql_error::code;
 use sql_types::{Datum, PgType, Type};
-use sqlparser::ast::{self, Expr as Ast};
 
-use super::coerce::check_comparable;
-use super::collation::is_same_key;
-use super::expression::unnested;
-use super::literal::signed_number;
-use super::sort_keys::Compared;
-use super::{Binder, Clause, Output, Query, Result, fail, normalize};
+use super::Binder;
+use super::query::Query;
+use crate::errors::{Result, fail};
+use crate::expressions::aggregate::sort_key;
+use crate::expressions::coerce::check_comparable;
+use crate::expressions::collation::is_same_key;
+use crate::expressions::columns::{Clause, Output};
+use crate::expressions::sort_keys::Compared;
 use crate::tree::{ColumnId, Expr, Node, Rel, SortKey, Traits};
 
 /// Expressions that an operator needs as columns, each once.
@@ -82,7 +84,7 @@ impl Binder<'_> {
     }
 
     fn compute_anew(&mut self, computed: &mut Computed, expr: Expr) -> ColumnId {
-        let own = expr.as_column().filter(|_| self.uses_own_columns(&expr));
+        let own = expr.as_column().filter(|_| self.exprs.uses_own_columns(&expr));
         let id = own.unwrap_or_else(|| self.new_column(expr.ty.clone()));
         computed.0.push((id, expr));
         id
@@ -95,42 +97,32 @@ impl Binder<'_> {
         id
     }
 
-    /// A key: the output at that place, or else an expression over the input.
-    pub(super) fn key_expr(&mut self, expr: &Ast, place: Option<usize>, outputs: &mut [Output]) -> Result<Expr> {
-        if let Some(mut recording) = self.recorder() {
-            recording.keys.insert(expr, place);
+    /// The value of a key, and its position if it is a result column.
+    pub(super) fn key_expr(&mut self, tree: &Tree, key: Key, outputs: &mut [Output]) -> Result<(Expr, Option<usize>)> {
+        match key {
+            Key::Expression(id) => Ok((self.typed_expression(tree, id)?, None)),
+            Key::Output(place) => {
+                outputs[place].expr = self.exprs.resolve_unknown(outputs[place].expr.clone())?;
+                Ok((outputs[place].expr.clone(), Some(place)))
+            }
         }
-
-        let Some(place) = place else { return self.bind_resolved(expr) };
-        outputs[place].expr = self.resolve_unknown(outputs[place].expr.clone())?;
-        Ok(outputs[place].expr.clone())
     }
 
-    pub(super) fn ordering(
-        &mut self,
-        order: Option<&ast::OrderBy>,
-        distinct: Option<&ast::Distinct>,
-        outputs: &mut [Output],
-    ) -> Result<Ordering> {
-        let keys = match order {
-            None => &[][..],
-            Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), interpolate: None }) => keys,
-            Some(other) => return Err(SqlError::unsupported(other)),
-        };
+    pub(super) fn ordering(&mut self, tree: &Tree, query: &def::Query, outputs: &mut [Output]) -> Result<Ordering> {
         let mut places = Vec::new();
-        let mut bind = |expr: &Ast, clause: &str| {
-            let place = output_named(expr, outputs, clause)?;
-            let key = self.key_expr(expr, place, outputs)?;
+        let mut lower = |key: Key| {
+            let (key, place) = self.key_expr(tree, key, outputs)?;
             places.push(place.or_else(|| outputs.iter().position(|output| is_same_key(&output.expr, &key))));
             check_comparable(&key.ty, "ordering").map(|()| key)
         };
-        let mut ordering =
-            Ordering { is_distinct: matches!(distinct, Some(ast::Distinct::Distinct)), ..Ordering::default() };
-        for key in keys {
-            ordering.keys.push((bind(&key.expr, "ORDER BY")?, sort_key(0, key)));
+
+        let mut ordering = Ordering::default();
+        for key in &query.order_by {
+            ordering.keys.push((lower(key.key)?, sort_key(0, key)));
         }
-        if let Some(ast::Distinct::On(exprs)) = distinct {
-            ordering.distinct_on = exprs.iter().map(|expr| bind(expr, "DISTINCT ON")).collect::<Result<_>>()?;
+        if let Body::Select(select) = &query.body {
+            ordering.is_distinct = select.is_distinct;
+            ordering.distinct_on = select.distinct_on.iter().copied().map(lower).collect::<Result<_>>()?;
         }
         Ok(Ordering { places, ..ordering })
     }
@@ -138,15 +130,16 @@ impl Binder<'_> {
     /// The operators for DISTINCT, ORDER BY and the LIMIT of `around`, with those that `before_limit` adds.
     pub(super) fn finish(
         &mut self,
+        tree: &Tree,
         mut query: Query,
         mut ordering: Ordering,
         before_limit: impl FnOnce(Rel) -> Rel,
-        around: Option<&ast::Query>,
+        around: &def::Query,
     ) -> Result<Query> {
         let wrapped = self.collate_ordering(&mut ordering, &mut query.outputs)?;
-        let mut query = self.sort_and_limit(query, ordering, before_limit, around)?;
+        let mut query = self.sort_and_limit(tree, query, ordering, before_limit, around)?;
         for (place, ty) in wrapped {
-            query.outputs[place].expr = self.uncollated(query.outputs[place].expr.clone(), &ty)?;
+            query.outputs[place].expr = self.exprs.uncollated(query.outputs[place].expr.clone(), &ty)?;
         }
         Ok(query)
     }
@@ -159,25 +152,26 @@ impl Binder<'_> {
             let is_shared = ordering.is_distinct || expr.traits != Traits::default();
             let is_key = is_shared && ordering.exprs().any(|key| is_same_key(key, expr));
             let compared = if is_key { Compared::Order } else { Compared::Equality };
-            if (is_key || ordering.is_distinct) && self.string_order(&expr.ty, compared)?.is_some() {
-                let paired = self.collated(expr.clone(), compared)?;
+            if (is_key || ordering.is_distinct) && self.exprs.string_order(&expr.ty, compared)?.is_some() {
+                let paired = self.exprs.collated(expr.clone(), compared)?;
                 ordering.exprs().filter(|key| is_same_key(key, expr)).for_each(|key| *key = paired.clone());
                 wrapped.push((place, std::mem::replace(expr, paired).ty));
             }
         }
 
         for key in ordering.exprs() {
-            *key = self.keyed(key.clone(), Compared::Order)?;
+            *key = self.exprs.keyed(key.clone(), Compared::Order)?;
         }
         Ok(wrapped)
     }
 
     fn sort_and_limit(
         &mut self,
+        tree: &Tree,
         Query { rel, mut outputs }: Query,
         ordering: Ordering,
         before_limit: impl FnOnce(Rel) -> Rel,
-        around: Option<&ast::Query>,
+        around: &def::Query,
     ) -> Result<Query> {
         let (mut computed, mut keys) = (Computed::default(), Vec::<SortKey>::new());
         for (expr, key) in ordering.keys {
@@ -210,7 +204,7 @@ impl Binder<'_> {
                 output.expr = Expr::column(id, output.expr.ty.clone());
             } else if ordering.is_distinct {
                 check_comparable(&output.expr.ty, "equality")?;
-                let expr = self.resolve_unknown(output.expr.clone())?;
+                let expr = self.exprs.resolve_unknown(output.expr.clone())?;
                 let ty = expr.ty.clone();
                 output.expr = Expr::column(self.compute_anew(&mut computed, expr), ty);
             }
@@ -224,13 +218,10 @@ impl Binder<'_> {
             rel = rel.then(Node::Unique(unique));
         }
         rel = before_limit(rel);
-        if let Some(query) = around {
-            if matches!(query.limit_clause, Some(ast::LimitClause::LimitOffset { offset: Some(_), .. })) {
-                rel = self.compute_effects(rel, &mut outputs);
-            }
-            rel = self.limit(rel, query, written)?;
+        if around.offset.is_some() {
+            rel = self.compute_effects(rel, &mut outputs);
         }
-        Ok(Query { rel, outputs })
+        Ok(Query { rel: self.limit(tree, rel, around, written)?, outputs })
     }
 
     /// Computes a select list that has effects below OFFSET: as in PostgreSQL, they also happen for the skipped rows.
@@ -245,72 +236,19 @@ impl Binder<'_> {
         computed.over(rel)
     }
 
-    fn limit(&mut self, rel: Rel, query: &ast::Query, order: Vec<ColumnId>) -> Result<Rel> {
-        let (mut count, offset) = match &query.limit_clause {
-            None if query.fetch.is_none() => return Ok(rel),
-            None => (None, None),
-            Some(ast::LimitClause::LimitOffset { limit, offset, limit_by }) if limit_by.is_empty() => {
-                (limit.as_ref(), offset.as_ref().map(|offset| &offset.value))
-            }
-            Some(other) => return Err(SqlError::unsupported(other)),
-        };
-        let (mut absent, mut ties) = (Datum::Null, Vec::new());
-        if let Some(fetch) = &query.fetch {
-            if count.is_some() {
-                return fail(code::SYNTAX_ERROR, "multiple LIMIT clauses not allowed");
-            }
-            if fetch.with_ties && order.is_empty() {
-                return fail(code::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause");
-            }
-            (count, absent, ties) =
-                (fetch.quantity.as_ref(), Datum::Int8(1), if fetch.with_ties { order } else { ties });
+    fn limit(&mut self, tree: &Tree, rel: Rel, query: &def::Query, order: Vec<ColumnId>) -> Result<Rel> {
+        if query.limit.is_none() && query.offset.is_none() {
+            return Ok(rel);
         }
-        let mut bind = |expr: Option<&Ast>, clause, absent| match expr {
-            Some(expr) => self.row_count(expr, clause),
+
+        let mut count = |id: Option<NodeId>, clause, absent| match id {
+            Some(id) => self.in_clause(Clause::Row(clause), |binder| {
+                let value = binder.expression(tree, id)?;
+                binder.exprs.row_count(value, clause)
+            }),
             None => Ok(Expr::constant(absent, PgType::Int8)),
         };
-        Ok(rel.then(Node::Limit(vec![bind(count, "LIMIT", absent)?, bind(offset, "OFFSET", Datum::Int8(0))?], ties)))
-    }
-
-    /// A number of rows, which is the same for all of them.
-    pub(super) fn row_count(&mut self, expr: &Ast, clause: &'static str) -> Result<Expr> {
-        let count = self.in_clause(Clause::Row(clause), |binder| binder.bind_as(expr, PgType::Int8, clause))?;
-        self.without_variables(count, clause)
-    }
-
-    pub(super) fn without_variables(&self, expr: Expr, clause: &str) -> Result<Expr> {
-        if self.uses_own_columns(&expr) {
-            return fail(code::INVALID_COLUMN_REFERENCE, format!("argument of {clause} must not contain variables"));
-        }
-        Ok(expr)
-    }
-}
-
-pub(super) fn sort_key(column: ColumnId, key: &ast::OrderByExpr) -> SortKey {
-    let descending = key.options.asc == Some(false);
-    SortKey { column, descending, nulls_first: key.options.nulls_first.unwrap_or(descending) }
-}
-
-/// The place of the output that a key names, by its name or by its number.
-pub(super) fn output_named(expr: &Ast, outputs: &[Output], clause: &str) -> Result<Option<usize>> {
-    let number = signed_number(expr).transpose()?;
-    match (unnested(expr), number.as_ref().and_then(Expr::as_const)) {
-        (_, Some(Datum::Int4(number))) => match usize::try_from(*number) {
-            Ok(number) if (1..=outputs.len()).contains(&number) => Ok(Some(number - 1)),
-            _ => fail(code::INVALID_COLUMN_REFERENCE, format!("{clause} position {number} is not in select list")),
-        },
-        (Ast::Value(value), _) if !matches!(value.value, ast::Value::Placeholder(_)) => {
-            fail(code::SYNTAX_ERROR, format!("non-integer constant in {clause}"))
-        }
-        (Ast::Identifier(name), _) => {
-            let name = normalize(name);
-            let mut named = outputs.iter().enumerate().filter(|(_, output)| output.name == name);
-            let Some((place, first)) = named.next() else { return Ok(None) };
-            if named.any(|(_, other)| other.expr != first.expr) {
-                return fail(code::AMBIGUOUS_COLUMN, format!("{clause} \"{name}\" is ambiguous"));
-            }
-            Ok(Some(place))
-        }
-        _ => Ok(None),
+        let counts = vec![count(query.limit, "LIMIT", Datum::Null)?, count(query.offset, "OFFSET", Datum::Int8(0))?];
+        Ok(rel.then(Node::Limit(counts, if query.with_ties { order } else { Vec::new() })))
     }
 }

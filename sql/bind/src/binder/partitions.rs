@@ -10,8 +10,9 @@ use sql_catalog::Table;
 use sql_catalog::partition_map::PartitionMap;
 use sql_error::stack::level;
 
-use super::oid_dependence::routing_depends_on_ids;
-use super::{Binder, Result};
+use super::Binder;
+use crate::errors::Result;
+use crate::oid_dependence::routing_depends_on_ids;
 use crate::tree::{EvalContext, Expr, KeyTest, Node, Op, PartitionLevel, Scan};
 use crate::values::conditions::rename;
 use crate::values::{ParamValues, fixed_value, is_parametric};
@@ -119,12 +120,13 @@ impl Binder<'_> {
         let count = level.map.partitions().len();
         let is_list = |test: &KeyTest| matches!(test, KeyTest::In(..) | KeyTest::Or(_));
         let mut tests = level.tests.iter().filter(|test| count > FEW_PARTITIONS || !is_list(test));
-        let uses_values = !matches!(self.values, ParamValues::Any) && tests.any(|test| test.any_value(&is_parametric));
+        let uses_values =
+            !matches!(self.exprs.values, ParamValues::Any) && tests.any(|test| test.any_value(&is_parametric));
 
         let select = |params| {
             level.select(&|value| fixed_value(value, &EvalContext { params, ..EvalContext::new(self.context) }))
         };
-        let selected = match self.values {
+        let selected = match self.exprs.values {
             ParamValues::Known { values, .. } if uses_values => select(values),
             ParamValues::Awaited if uses_values => Vec::new(),
             _ => select(&[]),

@@ -1,23 +1,19 @@
 //! Queries: SELECT, VALUES, and the set operations between them.
 
-use std::borrow::Cow;
-
-use sql_catalog::definition::NodeKind;
+use sql_catalog::definition::{self as def, Body, NodeId, QueryId, SetOperator, Tree};
 use sql_context::Column;
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
-use sql_types::{Collation, Field, PgType, Type};
-use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
+use sql_types::{Collation, PgType, Type};
 
-use super::coerce::check_comparable;
-use super::collation::implicit_mismatch;
-use super::scope::Item;
-use super::sort_keys::{Compared, nondeterministic};
-use super::{Binder, Clause, Result, fail};
-use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel, SetKind, SetOperation};
-
-/// The most columns that the queries of one statement have together.
-const COLUMNS_MAX: usize = 200_000;
+use super::Binder;
+use super::item::Item;
+use crate::errors::{Result, fail};
+use crate::expressions::coerce::check_comparable;
+use crate::expressions::collation::implicit_mismatch;
+use crate::expressions::columns::{Clause, Output};
+use crate::expressions::sort_keys::{Compared, nondeterministic};
+use crate::tree::{ColumnId, Columns, Expr, Node, Rel, SetKind, SetOperation};
 
 /// A bound query.
 pub struct Query {
@@ -27,26 +23,6 @@ pub struct Query {
     pub outputs: Vec<Output>,
 }
 
-/// A value with a name.
-#[derive(Clone, Debug)]
-pub struct Output {
-    /// What its column is called.
-    pub name: String,
-    /// The value.
-    pub expr: Expr,
-}
-
-impl Output {
-    /// The row that has these as its fields.
-    pub(super) fn row(outputs: Vec<Output>) -> Expr {
-        let field = |Output { name, expr }: Output| {
-            (Field { name, ty: Type { base: expr.ty.base.or_text(), ..expr.ty.clone() } }, expr)
-        };
-        let (fields, args): (Vec<_>, _) = outputs.into_iter().map(field).unzip();
-        Expr::new(Op::Row, args, Type::record(fields.into()))
-    }
-}
-
 impl Query {
     pub(super) fn names(&self) -> Vec<String> {
         self.outputs.iter().map(|output| output.name.clone()).collect()
@@ -54,49 +30,43 @@ impl Query {
 }
 
 impl Binder<'_> {
-    /// Binds a query within the scope at hand.
-    pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
-        self.with_members(|binder| binder.merged_query(query), |query| &mut query.rel)
+    /// Lowers a query within the current scope.
+    pub(crate) fn lower_query(&mut self, tree: &Tree, id: QueryId) -> Result<Query> {
+        self.with_members(|binder| binder.merged_query(tree, id), |query| &mut query.rel)
     }
 
     /// The same for a query whose operators become part of the enclosing one.
-    pub(super) fn merged_query(&mut self, query: &ast::Query) -> Result<Query> {
+    pub(super) fn merged_query(&mut self, tree: &Tree, id: QueryId) -> Result<Query> {
         sql_context::interrupt::check()?;
-        level(|| self.with(query, |binder| binder.query_behind_with(query)))
+        level(|| self.with(tree, id, |binder| binder.query_behind_with(tree, id)))
     }
 
-    /// Binds a query whose WITH is bound.
-    pub fn query_behind_with(&mut self, query: &ast::Query) -> Result<Query> {
-        match &*query.body {
-            SetExpr::Select(select) => self.nested(|binder| binder.select(select, Some(query))),
-            body if is_bare(query) => self.body(body),
-            body if query.locks.is_empty() => self.nested(|binder| binder.ordered_body(body, query)),
-            SetExpr::Values(_) => fail(code::FEATURE_NOT_SUPPORTED, "FOR UPDATE cannot be applied to VALUES"),
-            _ => fail(code::FEATURE_NOT_SUPPORTED, "FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT"),
+    /// Lowers a query whose WITH items are visible.
+    pub(crate) fn query_behind_with(&mut self, tree: &Tree, id: QueryId) -> Result<Query> {
+        let query = &tree[id];
+        match &query.body {
+            Body::Select(select) => self.nested(|binder| binder.select(tree, select, query)),
+            body if query.is_bare() => self.body(tree, body),
+            _ => self.nested(|binder| binder.ordered_body(tree, query)),
         }
     }
 
-    /// The same, where literals that have met nothing are text.
-    pub fn resolved_query(&mut self, query: &ast::Query) -> Result<Query> {
-        let Query { rel, outputs } = self.query(query)?;
-        Ok(Query { rel, outputs: self.resolve_outputs(outputs)? })
+    /// Like [`Binder::lower_query`], where untyped literals are text.
+    pub(super) fn typed_query(&mut self, tree: &Tree, id: QueryId) -> Result<Query> {
+        let Query { rel, outputs } = self.lower_query(tree, id)?;
+        Ok(Query { rel, outputs: self.exprs.resolve_outputs(outputs)? })
     }
 
-    /// Gives the type text to outputs that have met nothing.
-    pub fn resolve_outputs(&mut self, outputs: Vec<Output>) -> Result<Vec<Output>> {
-        if self.columns.len() > COLUMNS_MAX {
-            return fail(code::STATEMENT_TOO_COMPLEX, format!("the statement has more than {COLUMNS_MAX} columns"));
-        }
-        outputs
-            .into_iter()
-            .map(|Output { name, expr }| Ok(Output { name, expr: self.resolve_unknown(expr)? }))
-            .collect()
+    /// An operand of a set operation. Without clauses of its own, it is part of the enclosing query.
+    pub(super) fn set_operand(&mut self, tree: &Tree, id: QueryId) -> Result<Query> {
+        let is_part = tree[id].with.is_empty() && tree[id].is_bare();
+        level(|| if is_part { self.query_behind_with(tree, id) } else { self.lower_query(tree, id) })
     }
 
     /// What a client is told of outputs.
     pub fn describe(&self, outputs: &[Output]) -> std::sync::Arc<[Column]> {
         let describe = |Output { name, expr }: &Output| {
-            let origin = expr.as_column().and_then(|id| self.columns[id].origin.as_ref());
+            let origin = expr.as_column().and_then(|id| self.exprs.columns[id].origin.as_ref());
             let (table_oid, number) =
                 origin.map_or((0, 0), |(table, position)| (table.id, table.columns[*position].id));
             let column_number = i16::try_from(number).unwrap_or(0);
@@ -117,9 +87,9 @@ impl Binder<'_> {
         let (mut ids, mut computed, mut taken, depth) = (Vec::new(), Vec::new(), Columns::new(), self.depth());
         for Output { expr, .. } in outputs {
             ids.push(match expr.as_column() {
-                Some(id) if self.columns[id].depth > depth && taken.insert(id) => {
-                    self.columns[id].ty.collation = expr.ty.collation;
-                    self.columns[id].ty.has_explicit_collation = false;
+                Some(id) if self.exprs.columns[id].depth > depth && taken.insert(id) => {
+                    self.exprs.columns[id].ty.collation = expr.ty.collation;
+                    self.exprs.columns[id].ty.has_explicit_collation = false;
                     id
                 }
                 _ => {
@@ -129,7 +99,7 @@ impl Binder<'_> {
                 }
             });
         }
-        taken.into_iter().for_each(|id| self.columns[id].depth = depth);
+        taken.into_iter().for_each(|id| self.exprs.columns[id].depth = depth);
         (rel.map(computed), ids)
     }
 
@@ -138,91 +108,55 @@ impl Binder<'_> {
     }
 
     /// ORDER BY and LIMIT behind something else than a SELECT: they see its outputs only.
-    fn ordered_body(&mut self, body: &SetExpr, around: &ast::Query) -> Result<Query> {
-        let Query { rel, outputs } = self.body(body)?;
-        let query = Query { rel, outputs: self.resolve_outputs(outputs)? };
+    fn ordered_body(&mut self, tree: &Tree, around: &def::Query) -> Result<Query> {
+        let Query { rel, outputs } = self.body(tree, &around.body)?;
+        let query = Query { rel, outputs: self.exprs.resolve_outputs(outputs)? };
         let (names, (rel, ids)) = (query.names(), self.materialize(query));
         let mut outputs = self.named_columns(names, &ids);
-        for Output { name, expr } in &mut outputs {
-            self.record_reference(expr, || Some(NodeKind::OutputColumn(name.clone())));
-        }
-        self.add_item(Item { columns: outputs.clone(), ..Item::default() }, None)?;
-        self.scope().clause = Clause::Row("ORDER BY");
-        let mut ordering = self.ordering(around.order_by.as_ref(), None, &mut outputs)?;
-        if matches!(body, SetExpr::SetOperation { .. }) && ordering.exprs().any(|key| key.as_column().is_none()) {
+        self.scope().items.push(Item { columns: outputs.clone(), ..Item::default() });
+        self.exprs.set_clause(Clause::Row("ORDER BY"));
+        let mut ordering = self.ordering(tree, around, &mut outputs)?;
+        if matches!(around.body, Body::SetOperation { .. }) && ordering.exprs().any(|key| key.as_column().is_none()) {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid UNION/INTERSECT/EXCEPT ORDER BY clause")
                 .detail("Only result column names can be used, not expressions or functions."));
         }
-        self.finish(Query { rel, outputs }, ordering, |rel| rel, Some(around))
+        self.finish(tree, Query { rel, outputs }, ordering, |rel| rel, around)
     }
 
-    pub(super) fn body(&mut self, body: &SetExpr) -> Result<Query> {
-        level(|| match body {
-            SetExpr::Select(select) => self.nested(|binder| binder.select(select, None)),
-            SetExpr::Query(query) => self.query(query),
-            SetExpr::Values(values) => self.nested(|binder| binder.values(values)),
-            SetExpr::SetOperation { left, op, set_quantifier, right } => self.nested(|binder| {
-                let (left, right) = (binder.body(left)?, binder.body(right)?);
-                let kind = match op {
+    fn body(&mut self, tree: &Tree, body: &Body) -> Result<Query> {
+        match body {
+            Body::Nested(query) => self.lower_query(tree, *query),
+            Body::Values(rows) => self.nested(|binder| binder.values(tree, rows)),
+            Body::SetOperation { operator, is_all, left, right } => self.nested(|binder| {
+                let sides = [binder.set_operand(tree, *left)?, binder.set_operand(tree, *right)?];
+                let kind = match operator {
                     SetOperator::Union => SetKind::Union,
                     SetOperator::Intersect => SetKind::Intersect,
                     SetOperator::Except => SetKind::Except,
-                    SetOperator::Minus => return Err(SqlError::unsupported(op)),
                 };
-                binder.set_operation(kind, *set_quantifier, [left, right])
+                binder.set_operation(kind, *is_all, sides)
             }),
-            _ => Err(SqlError::internal("unexpected query body")),
-        })
+            Body::Select(_) | Body::Write(_) => Err(SqlError::internal("unexpected query body")),
+        }
     }
 
-    /// VALUES with the columns in the place of each `name.*`.
-    pub fn without_stars<'v>(&mut self, values: &'v ast::Values) -> Result<Cow<'v, ast::Values>> {
-        let mut expanded = Cow::Borrowed(values);
-        for (at, row) in values.rows.iter().enumerate() {
-            for (place, value) in row.iter().enumerate().rev() {
-                let ast::Expr::QualifiedWildcard(name, _) = value else { continue };
-                let named = |column: Output| {
-                    let parts = name.0.iter().filter_map(|part| part.as_ident().cloned());
-                    ast::Expr::CompoundIdentifier(parts.chain([ast::Ident::with_quote('"', column.name)]).collect())
-                };
-                expanded.to_mut().rows[at].splice(place..=place, self.columns_of(name)?.into_iter().map(named));
-            }
-        }
-        Ok(expanded)
-    }
+    fn values(&mut self, tree: &Tree, values: &[Vec<NodeId>]) -> Result<Query> {
+        self.exprs.set_clause(Clause::Row("VALUES"));
+        let width = values.first().map_or(0, Vec::len);
 
-    fn values(&mut self, syntax: &ast::Values) -> Result<Query> {
-        let values = self.without_stars(syntax)?;
-        self.scope().clause = Clause::Row("VALUES");
-        let width = values.rows.first().map_or(0, |row| row.len());
-        if values.rows.iter().any(|row| row.len() != width) {
-            return fail(code::SYNTAX_ERROR, "VALUES lists must all be the same length");
-        }
-        let (mut ids, mut rows) =
-            (Vec::new(), values.rows.iter().map(|_| Vec::with_capacity(width)).collect::<Vec<_>>());
+        let (mut ids, mut rows) = (Vec::new(), values.iter().map(|_| Vec::with_capacity(width)).collect::<Vec<_>>());
         for place in 0..width {
-            let column = self.bind_all(values.rows.iter().map(|row| &row[place]))?;
-            let (column, ty) = self.unify(column, "VALUES")?;
+            let column = values.iter().map(|row| self.expression(tree, row[place])).collect::<Result<_>>()?;
+            let (column, ty) = self.exprs.unify(column, "VALUES")?;
             rows.iter_mut().zip(column).for_each(|(row, value)| row.push(value));
             ids.push(self.new_column(ty));
         }
-        self.record_value_list(syntax, values);
 
         let outputs = self.named_columns((1..=width).map(|number| format!("column{number}")).collect(), &ids);
         Ok(Query { rel: Rel::leaf(Node::Values(ids, rows)), outputs })
     }
 
-    pub(super) fn set_operation(
-        &mut self,
-        kind: SetKind,
-        quantifier: SetQuantifier,
-        mut sides: [Query; 2],
-    ) -> Result<Query> {
-        let all = match quantifier {
-            SetQuantifier::All => true,
-            SetQuantifier::None | SetQuantifier::Distinct => false,
-            other => return Err(SqlError::unsupported(other)),
-        };
+    pub(super) fn set_operation(&mut self, kind: SetKind, all: bool, mut sides: [Query; 2]) -> Result<Query> {
         let name = match kind {
             SetKind::Union | SetKind::Recursive(_) => "UNION",
             SetKind::Intersect => "INTERSECT",
@@ -234,7 +168,7 @@ impl Binder<'_> {
         }
         let mut outputs = Vec::new();
         for (one, other) in left.outputs.iter_mut().zip(&mut right.outputs) {
-            let (mut both, mut ty) = self.unify(vec![one.expr.clone(), other.expr.clone()], name)?;
+            let (mut both, mut ty) = self.exprs.unify(vec![one.expr.clone(), other.expr.clone()], name)?;
             ty.has_explicit_collation = false;
             let compares = !all || name != "UNION";
             let held = if compares { self.compared_column(kind, &mut both, &ty)? } else { ty.clone() };
@@ -242,7 +176,7 @@ impl Binder<'_> {
 
             let id = self.new_column(held);
             columns.push(id);
-            outputs.push(Output { name: one.name.clone(), expr: self.uncollated(self.column(id), &ty)? });
+            outputs.push(Output { name: one.name.clone(), expr: self.exprs.uncollated(self.column(id), &ty)? });
         }
         let (mut inputs, mut sources) = (Vec::new(), Vec::new());
         for side in sides {
@@ -268,16 +202,16 @@ impl Binder<'_> {
     /// Prepares the inputs of a column that a set operation compares. Returns their new type.
     fn compared_column(&self, kind: SetKind, inputs: &mut [Expr], ty: &Type) -> Result<Type> {
         check_comparable(ty, "equality")?;
-        self.check_collations(inputs)?;
+        self.exprs.check_collations(inputs)?;
         if ty.collation == Collation::Indeterminate {
             return Err(implicit_mismatch());
         }
-        let order = self.string_order(ty, Compared::Equality)?;
+        let order = self.exprs.string_order(ty, Compared::Equality)?;
         if order.is_none() {
             return Ok(ty.clone());
         }
         if matches!(kind, SetKind::Recursive(_)) {
-            return if self.is_nondeterministic(order) {
+            return if self.exprs.is_nondeterministic(order) {
                 Err(nondeterministic("recursive UNION"))
             } else {
                 Ok(ty.clone())
@@ -286,7 +220,7 @@ impl Binder<'_> {
 
         for input in inputs {
             (input.ty.collation, input.ty.fields) = (ty.collation, ty.fields.clone());
-            *input = self.collated(input.clone(), Compared::Equality)?;
+            *input = self.exprs.collated(input.clone(), Compared::Equality)?;
         }
         Ok(PgType::Collated.into())
     }
@@ -297,26 +231,5 @@ impl Binder<'_> {
         let ids: Vec<ColumnId> = types.into_iter().map(|ty| self.new_column(ty)).collect();
         let outputs = ids.iter().map(|id| self.column(*id)).collect();
         (Rel::leaf(Node::Values(ids, rows)), outputs)
-    }
-}
-
-/// Whether nothing stands behind the body of a query.
-pub fn is_bare(query: &ast::Query) -> bool {
-    query.order_by.is_none() && query.limit_clause.is_none() && query.fetch.is_none() && query.locks.is_empty()
-}
-
-/// The expression of a statement that is `SELECT expression` and nothing else.
-pub fn only_expression(statement: &sql_parser::Statement) -> Option<&ast::Expr> {
-    let Some(ast::Statement::Query(query)) = statement.ast() else { return None };
-    let ast::SetExpr::Select(select) = &*query.body else { return None };
-    let has_clauses = !select.from.is_empty()
-        || select.selection.is_some()
-        || select.having.is_some()
-        || select.distinct.is_some()
-        || !matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty());
-    match &select.projection[..] {
-        _ if has_clauses || query.with.is_some() || !is_bare(query) => None,
-        [ast::SelectItem::UnnamedExpr(expr) | ast::SelectItem::ExprWithAlias { expr, .. }] => Some(expr),
-        _ => None,
     }
 }

@@ -14,74 +14,47 @@ use sql_catalog::{BuiltIn, Command, EnabledRoles, Hierarchy, Privileges, Table, 
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
-use super::scope::Item;
-use super::{Binder, Clause, Result, fail};
+use super::Binder;
+use super::item::Item;
+use crate::errors::{Result, fail};
+use crate::expressions::built_in_rights::has_changed_acls;
+use crate::expressions::columns::Clause;
+use crate::expressions::rights::Rights;
 use crate::tree::{ColumnId, Expr, Node, Op, Rel};
-
-/// As whom names are looked for and relations are read.
-#[derive(Clone)]
-pub(super) struct Rights {
-    pub roles: EnabledRoles,
-    /// Unless what is bound is never going to be executed.
-    pub is_checked: bool,
-    /// A client has just written the names. Those that the catalog keeps were checked when it got them.
-    pub checks_names: bool,
-    /// See [`Binder::without_function_checks`].
-    pub checks_functions: bool,
-    /// See [`crate::tree::RoutineCall::is_rechecked`].
-    pub is_rechecked: bool,
-}
-
-impl Rights {
-    pub fn of_session(context: FunctionContext<'_>) -> Self {
-        Rights {
-            roles: context.catalog.enabled_in(context.session),
-            is_checked: true,
-            checks_names: false,
-            checks_functions: true,
-            is_rechecked: false,
-        }
-    }
-
-    /// Whose privileges count.
-    pub fn counted(&self) -> EnabledRoles {
-        if self.is_checked { self.roles.clone() } else { EnabledRoles::unchecked() }
-    }
-}
 
 impl Binder<'_> {
     /// For what is bound only to be defined or looked at: no relation is refused, and no policy applied.
     #[must_use]
     pub fn unchecked(mut self) -> Self {
-        self.rights.is_checked = false;
+        self.exprs.rights.is_checked = false;
         self
     }
 
     /// As [`Binder::unchecked`], for a part of the statement that is discarded. Its tables are not locked.
     pub fn without_checks<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let was_checked = std::mem::replace(&mut self.rights.is_checked, false);
+        let was_checked = std::mem::replace(&mut self.exprs.rights.is_checked, false);
         let tables = self.tables.clone();
         let bound = bind(self);
-        self.rights.is_checked = was_checked;
+        self.exprs.rights.is_checked = was_checked;
         self.tables = tables;
         bound
     }
 
     /// Whether the statement is bound only to be defined or looked at.
     pub(crate) fn is_unchecked(&self) -> bool {
-        !self.rights.is_checked
+        !self.exprs.rights.is_checked
     }
 
     /// For an expression that a client has just written: its names need USAGE on their schemas.
     #[must_use]
     pub fn checking_names(mut self) -> Self {
-        self.rights.checks_names = true;
+        self.exprs.rights.checks_names = true;
         self
     }
 
     /// Whose privileges count.
     pub fn roles(&self) -> EnabledRoles {
-        self.rights.counted()
+        self.exprs.rights.counted()
     }
 
     /// The roles for the checks that only `strict_privileges` turns on.
@@ -94,20 +67,7 @@ impl Binder<'_> {
         let FunctionContext { catalog, session } = self.context;
         let owner = catalog.table(view_id).filter(|view| !view.has_option("security_invoker")).map(|view| view.owner);
         let roles = catalog.enabled_roles(owner.unwrap_or(session.user().id), session.database_id);
-        Rights { roles, checks_names: false, ..self.rights }
-    }
-
-    /// Whether unqualified names are searched in a schema. Views and policies keep what they found when they were defined.
-    pub(super) fn may_use_schema(&self, schema_id: u32) -> bool {
-        self.is_within_view() || self.context.catalog.may_use_schema(&self.rights.roles, schema_id)
-    }
-
-    pub(super) fn require_schema_usage(&self, schema_id: u32) -> Result<()> {
-        if self.rights.checks_names {
-            self.context.catalog.require_schema_usage(&self.rights.roles, schema_id)
-        } else {
-            Ok(())
-        }
+        Rights { roles, checks_names: false, ..self.exprs.rights }
     }
 
     /// Refuses to read a relation of which no column may be read, or to lock one of which none may be changed. The columns of its item
@@ -122,7 +82,7 @@ impl Binder<'_> {
         }
         roles.require_on_columns(table, &[], Privileges::SELECT)?;
         for id in item.columns.iter().chain(&item.hidden).filter_map(|column| column.expr.as_column()) {
-            let column = &mut self.columns[id];
+            let column = &mut self.exprs.columns[id];
             let position = column.origin.as_ref().map(|(_, position)| *position);
             let is_forbidden =
                 position.is_none_or(|at| !roles.may_on_column(table, &table.columns[at], Privileges::SELECT));
@@ -133,9 +93,8 @@ impl Binder<'_> {
     }
 
     /// Requires SELECT on the whole table if a client names a system column, which no column privilege covers.
-    pub(super) fn use_unlisted_column(&self, item: &Item, name: &str) -> Result<()> {
-        let is_read =
-            matches!(name, "tableoid" | "ctid" | "xmin") && self.rights.checks_names && self.recording.is_none();
+    pub(super) fn use_system_column(&self, item: &Item, name: &str) -> Result<()> {
+        let is_read = self.exprs.rights.checks_names && !self.is_in_definition();
         let Some(id) = item.relation.filter(|_| is_read) else { return Ok(()) };
 
         let catalog = self.context.catalog;
@@ -157,7 +116,7 @@ impl Binder<'_> {
     pub(super) fn use_columns(&self, expr: &Expr) -> Result<()> {
         let mut refusal: Option<&SqlError> = None;
         expr.for_each_column(|id| {
-            let column = &self.columns[id];
+            let column = &self.exprs.columns[id];
             refusal = refusal.or(column.refusal.as_deref());
             if let (Some(read), Some((_, position))) = (&column.past_read, &column.origin) {
                 read.use_column(*position);
@@ -210,7 +169,7 @@ impl Binder<'_> {
     pub fn row_of(&mut self, table: &Arc<Table>) -> Vec<ColumnId> {
         let column = |(position, column): (usize, &sql_catalog::ColumnDescriptor)| {
             let id = self.new_column(column.full_type());
-            self.columns[id].origin = Some((table.clone(), position));
+            self.exprs.columns[id].origin = Some((table.clone(), position));
             id
         };
         table.columns.iter().enumerate().map(column).collect()
@@ -221,7 +180,7 @@ impl Binder<'_> {
     /// # Errors
     /// 42501 if they do, and the session has said that they must not.
     pub fn is_subject_to_policies(&self, table: &Table) -> Result<bool> {
-        let is_subject = self.rights.is_checked && self.rights.roles.is_subject_to_policies(table);
+        let is_subject = self.exprs.rights.is_checked && self.exprs.rights.roles.is_subject_to_policies(table);
         if is_subject && self.context.session.settings.changed("row_security") == Some("off") {
             return Err(SqlError::denied(format!(
                 "query would be affected by row-level security policy for table \"{}\"",
@@ -240,7 +199,7 @@ impl Binder<'_> {
         is_written: bool,
     ) -> Result<Expr> {
         // A policy for writing may read its own table, under a policy that does not.
-        if self.times_within(table.id) > 1 {
+        if self.exprs.views.times_within(table.id) > 1 {
             let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
         }
@@ -250,7 +209,7 @@ impl Binder<'_> {
         {
             let condition = policy.check.as_ref().filter(|_| is_written).or(policy.using.as_ref());
             if let Some(condition) =
-                condition.filter(|_| policy.roles.iter().any(|role| self.rights.roles.is_among(*role)))
+                condition.filter(|_| policy.roles.iter().any(|role| self.exprs.rights.roles.is_among(*role)))
             {
                 let bound = self.kept_condition(table, condition, &[(&table.name, columns)], Clause::Row("POLICY"));
                 let bound = bound.map_err(|error| self.deny_newer_policy(table, condition).unwrap_or(error))?;
@@ -259,5 +218,32 @@ impl Binder<'_> {
         }
         all.insert(0, Expr::connect(Op::Or, permissive));
         Ok(Expr::connect(Op::And, all))
+    }
+
+    /// For a table's stored expressions, which are also bound by statements that do not evaluate them.
+    /// `require_table_functions` checks them for those that do.
+    #[must_use]
+    pub fn without_function_checks(mut self) -> Self {
+        self.exprs.rights.checks_functions = false;
+        self
+    }
+
+    /// Requires EXECUTE on the built-in functions in a table's generated columns, indexes and checks.
+    pub(crate) fn require_table_functions(context: FunctionContext<'_>, table: &Arc<Table>) -> Result<()> {
+        if !has_changed_acls(context) {
+            return Ok(());
+        }
+
+        let session = &*context.session.in_default_style();
+        let mut binder = Binder::new(FunctionContext { session, ..context }, "", &[]).for_stored_text();
+        binder.add_table(table)?;
+
+        // An index that calls user functions is computed as its owner.
+        let columns = table.columns.iter().filter(|column| column.function_settings.is_empty());
+        let computed = columns.filter(|column| !table.is_of_invalid_index(column)).flat_map(|column| &column.generated);
+        for expression in computed.chain(table.checks.iter().map(|check| &check.expression)) {
+            binder.stored(expression)?;
+        }
+        Ok(())
     }
 }

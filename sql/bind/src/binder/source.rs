@@ -3,7 +3,10 @@
 use sql_types::{PgType, Type};
 use sqlparser::ast;
 
-use super::{Binder, Output, Query, Result};
+use super::Binder;
+use super::query::Query;
+use crate::errors::Result;
+use crate::expressions::columns::Output;
 use crate::tree::{Node, Rel, Supplier};
 
 /// Where the rows of a statement's source query come from.
@@ -20,8 +23,14 @@ pub enum Source<'a> {
 impl Binder<'_> {
     /// Binds the source query, or a scan of its rows if it is [separate](Source::Separate).
     pub fn source_query(&mut self, query: &ast::Query) -> Result<Query> {
-        let Source::Separate(supplied) = self.source else { return self.query(query) };
+        match self.source {
+            Source::Separate(supplied) => self.supplied_query(supplied),
+            _ => self.query(query),
+        }
+    }
 
+    /// A scan of the rows of a separate source query that has these outputs.
+    pub(crate) fn supplied_query(&mut self, supplied: &[Output]) -> Result<Query> {
         let mut ids = Vec::new();
         let mut outputs = Vec::new();
         for Output { name, expr } in supplied {
@@ -30,7 +39,7 @@ impl Binder<'_> {
                 // A literal takes the type of its target column.
                 expr.clone()
             } else if expr.ty.domain.is_some() {
-                self.assign_to(self.column(id), &expr.ty, || format!("column \"{name}\""))?
+                self.exprs.assign_to(self.column(id), &expr.ty, || format!("column \"{name}\""))?
             } else {
                 self.column(id)
             };

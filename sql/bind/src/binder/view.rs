@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{Root, StoredDefinition};
+use sql_catalog::definition::{QueryId, StoredDefinition, Tree};
 use sql_catalog::{Table, ViewDefinition};
 use sql_error::stack::{KEPT_LEVELS_MAX, too_deep, with_room};
 use sql_error::{SqlError, code};
@@ -10,30 +10,20 @@ use sql_functions::FunctionContext;
 use sql_parser::{Annotations, Statement, parse_view};
 use sqlparser::ast;
 
-use super::expansion::Expander;
-use super::lock::{LockMode, Lockable};
-use super::query::only_expression;
-use super::rights::Rights;
-use super::scope::{Item, Scope};
-use super::variable::Known;
-use super::{Binder, Clause, Output, Query, Result, fail};
+use super::Binder;
+use super::item::{Item, Lockable};
+use super::lock::LockMode;
+use super::query::Query;
+use crate::errors::{Result, fail, missing};
+use crate::expressions::columns::{Clause, Output};
+use crate::expressions::rights::Rights;
+use crate::expressions::views::Views;
+use crate::resolver::only_expression;
 use crate::tree::{ColumnId, Expr, Node, Rel};
+use crate::variables::Known;
 
 /// The prefix that makes a condition parse as a statement.
 pub(super) const SELECT: &str = "SELECT ";
-
-/// The views and conditions that enclose the current expression.
-#[derive(Default)]
-pub(super) struct Views<'a> {
-    /// The innermost one.
-    pub definition: Option<&'a ViewDefinition>,
-    /// The OIDs of their relations, the outermost first.
-    open: Vec<u32>,
-    /// The sum of their nesting depths.
-    levels: usize,
-    /// A view or a condition is being resolved.
-    is_resolving: bool,
-}
 
 impl Binder<'_> {
     /// Binds the query that the view of this OID keeps, as one within the scope at hand that sees nothing of it.
@@ -48,7 +38,7 @@ impl Binder<'_> {
         definition: &ViewDefinition,
         lock: Option<LockMode>,
     ) -> Result<(Query, Lockable)> {
-        self.within_view(id, definition, |inner, query| inner.query_in_from(query, lock))
+        self.within_view(id, definition, |inner, tree, root| inner.query_in_from(tree, root, lock))
     }
 
     /// Binds the condition of a policy or a trigger of a table, over rows of these names and columns.
@@ -59,145 +49,92 @@ impl Binder<'_> {
         rows: &[(&str, &[ColumnId])],
         clause: Clause,
     ) -> Result<Expr> {
-        self.within_condition(table, definition, |inner, condition| {
-            inner.condition_over(table, condition, rows, clause)
+        let rights = Rights { checks_names: false, ..self.exprs.rights.clone() };
+        self.within_stored(table.id, definition, SELECT, rights, |inner, legacy| {
+            inner.add_own_rows(table, rows);
+            let lower = |inner: &mut Binder<'_>, tree: &Tree, root| {
+                inner.in_clause(clause, |inner| inner.condition(tree, root, clause.name()))
+            };
+            match legacy {
+                Some(statement) => inner.with_expression(condition_of(statement)?, lower),
+                None => inner.with_stored(&definition.query, lower),
+            }
         })
     }
 
-    pub(super) fn condition_over(
-        &mut self,
-        table: &Arc<Table>,
-        condition: &ast::Expr,
-        rows: &[(&str, &[ColumnId])],
-        clause: Clause,
-    ) -> Result<Expr> {
-        self.add_own_rows(table, rows)?;
-        self.in_clause(clause, |binder| binder.condition(condition, clause.name()))
-    }
-
-    /// Adds the rows of a definition's own table to the current scope.
-    pub(super) fn add_own_rows(&mut self, table: &Arc<Table>, rows: &[(&str, &[ColumnId])]) -> Result<()> {
+    /// Adds the rows of a definition's own table to the current scope. A trigger's OLD and NEW are aliases.
+    pub(super) fn add_own_rows(&mut self, table: &Arc<Table>, rows: &[(&str, &[ColumnId])]) {
         for (name, columns) in rows {
-            // A policy sees the table itself; a trigger's OLD and NEW are aliases.
-            let alias = Some(*name).filter(|name| *name != table.name);
-            let mut item = self.name_item(self.item_of(table, columns), table, alias);
-
-            self.hide_later_columns(table, &mut item);
-            self.record_item(None, &mut item);
-            self.add_item(item, None)?;
+            let mut item = self.item_of(table, columns);
+            item.columns.truncate(self.exprs.views.known_columns(table));
+            self.add_owner(table, name, item);
         }
-        Ok(())
     }
 
-    /// Prepares to resolve the view with this OID, or a condition. Returns the nesting depth of the legacy text that
+    /// Prepares to define the view with this OID, or a condition. Returns the nesting depth of the legacy text that
     /// this binder was made for, if any.
-    pub(super) fn begin_resolving(&mut self, view_id: Option<u32>) -> usize {
-        self.views.open.extend(view_id);
-        self.views.is_resolving = true;
-        self.rights.is_checked = false;
+    pub(super) fn begin_defining(&mut self, view_id: Option<u32>) -> usize {
+        self.exprs.views.open.extend(view_id);
+        self.exprs.views.is_defining = true;
+        self.exprs.rights.is_checked = false;
 
-        self.view_levels = 0;
-        std::mem::take(&mut self.views.levels)
+        self.exprs.view_levels = 0;
+        std::mem::take(&mut self.exprs.views.levels)
     }
 
-    /// Calls `bind` with the syntax of a view's query and a binder for it.
+    /// Calls `lower` with the tree of a view's query and a binder for it.
     pub(super) fn within_view<T>(
         &mut self,
         id: u32,
         view: &ViewDefinition,
-        bind: impl FnOnce(&mut Binder<'_>, &ast::Query) -> Result<T>,
+        lower: impl FnOnce(&mut Binder<'_>, &Tree, QueryId) -> Result<T>,
     ) -> Result<T> {
-        let rights = self.rights_within(id);
-        let not_a_query = || SqlError::internal("the definition of a view is not a query");
-
-        match &view.query {
-            StoredDefinition::Resolved(definition) => with_room(definition.levels, || {
-                let Root::Query(root) = definition.root else { return Err(not_a_query()) };
-                let mut expander = Expander::new(definition);
-                let query = expander.query(root);
-                self.within_stored(id, view, definition.levels, &expander.annotations, rights, |inner| {
-                    bind(inner, &query)
-                })
-            }),
-            StoredDefinition::Legacy(text) => {
-                let statement = parse_view(text)?;
-                let Some(ast::Statement::Query(query)) = statement.ast() else { return Err(not_a_query()) };
-                self.within_stored(id, view, statement.levels(), &statement.annotations, rights, |inner| {
-                    bind(inner, query)
-                })
+        self.within_stored(id, view, "", self.rights_within(id), |inner, legacy| {
+            match (legacy, view.query.resolved()) {
+                (Some(statement), _) => inner.with_statement(&statement.kind, lower),
+                (None, tree) => inner.with_stored_query(tree.ok_or_else(|| missing("query"))?, lower),
             }
-        }
+        })
     }
 
-    /// The same for the condition of a policy or a trigger.
-    pub(super) fn within_condition<T>(
-        &mut self,
-        table: &Table,
-        stored: &ViewDefinition,
-        bind: impl FnOnce(&mut Binder<'_>, &ast::Expr) -> Result<T>,
-    ) -> Result<T> {
-        let rights = Rights { checks_names: false, ..self.rights.clone() };
-
-        match &stored.query {
-            StoredDefinition::Resolved(definition) => with_room(definition.levels, || {
-                let Root::Expression(root) = definition.root else { return Err(not_an_expression()) };
-                let mut expander = Expander::new(definition);
-                let condition = expander.expression(root);
-                self.within_stored(table.id, stored, definition.levels, &expander.annotations, rights, |inner| {
-                    bind(inner, &condition)
-                })
-            }),
-            StoredDefinition::Legacy(text) => {
-                let statement = parse_view(&format!("{SELECT}{text}"))?;
-                let condition = condition_of(&statement)?;
-                self.within_stored(table.id, stored, statement.levels(), &statement.annotations, rights, |inner| {
-                    bind(inner, condition)
-                })
-            }
-        }
-    }
-
-    /// Binds a definition of the relation with this OID as part of the current statement, whose names it does not see.
-    fn within_stored<T>(
+    /// Binds a definition of the relation with this OID as part of the current statement, whose items it does not see. If
+    /// it is legacy text, `bind` gets that as a statement, after `prefix`.
+    pub(super) fn within_stored<T>(
         &mut self,
         id: u32,
         stored: &ViewDefinition,
-        own_levels: usize,
-        annotations: &Annotations,
+        prefix: &str,
         rights: Rights,
-        bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+        bind: impl FnOnce(&mut Binder<'_>, Option<&Statement>) -> Result<T>,
     ) -> Result<T> {
-        let levels = check_levels(self.views.levels + own_levels)?;
-        let open = [&self.views.open[..], &[id]].concat();
-        let session = match stored.query {
-            StoredDefinition::Resolved(_) => self.context.session.clone(),
-            StoredDefinition::Legacy(_) => Arc::new(stored.as_written(self.context.session)?),
+        let (legacy, own_levels, session) = match &stored.query {
+            StoredDefinition::Resolved(tree) => (None, tree.levels, self.context.session.clone()),
+            StoredDefinition::Legacy(text) => {
+                let statement = parse_view(&format!("{prefix}{text}"))?;
+                let levels = statement.levels();
+                (Some(statement), levels, Arc::new(stored.as_written(self.context.session)?))
+            }
         };
+        let levels = check_levels(self.exprs.views.levels + own_levels)?;
+        let open = [&self.exprs.views.open[..], &[id]].concat();
 
-        let mut inner = Binder {
-            annotations,
-            columns: std::mem::take(&mut self.columns),
-            scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
-            subplans: self.subplans,
-            unreached: self.unreached,
-            view_levels: levels,
-            views: Views { definition: Some(stored), open, levels, is_resolving: false },
-            is_stored_text: true,
-            // A function may read the view, or the table of the policy, that calls it.
-            inlines: self.inlines && !matches!(self.variables, Known::Arguments(..)),
-            rights,
-            ..Binder::new(FunctionContext { session: &session, ..self.context }, "", &[])
-        };
-        // The statement's conditions select the partitions of a view too, but a new definition must not record them.
-        let shares_hierarchies = self.recording.is_none();
+        let mut inner = Binder::new(FunctionContext { session: &session, ..self.context }, "", &[]);
+        inner.annotations = legacy.as_ref().map_or(Annotations::NONE, |statement| &statement.annotations);
+        inner.continue_from(self, (id, std::ptr::from_ref(stored)));
+
+        let exprs = &mut inner.exprs;
+        exprs.views = Views { definition: Some(stored), open, levels, is_defining: false };
+        (exprs.rights, exprs.unreached, exprs.view_levels, exprs.is_stored_text) =
+            (rights, self.exprs.unreached, levels, true);
+        // A function may read the view, or the table of the policy, that calls it.
+        exprs.inlines = self.exprs.inlines && !matches!(self.exprs.variables, Known::Arguments(..));
+
+        // The statement's conditions select the partitions of a view too, but a new definition reads none.
+        let shares_hierarchies = !self.exprs.is_defining;
         if shares_hierarchies {
             inner.hierarchies = std::mem::take(&mut self.hierarchies);
         }
-        let bound = with_room(own_levels, || match stored.query.resolved() {
-            Some(definition) => inner.with_pins(definition, bind),
-            None => bind(&mut inner),
-        });
-
+        let bound = with_room(own_levels, || bind(&mut inner, legacy.as_ref()));
         if shares_hierarchies {
             self.hierarchies = std::mem::take(&mut inner.hierarchies);
         }
@@ -207,28 +144,26 @@ impl Binder<'_> {
         bound.map_err(SqlError::without_position)
     }
 
-    /// Binds `SELECT expression` as part of the current statement, whose names and parameters it does not see.
-    pub(super) fn separate_expression(&mut self, statement: &Statement) -> Result<Expr> {
-        let levels = check_levels(self.views.levels + statement.levels())?;
-        let expression = condition_of(statement)?;
+    /// Binds a query as part of the current statement, whose items and parameters it does not see.
+    pub(super) fn separate_query(
+        &mut self,
+        statement: &Statement,
+        enclose: impl FnOnce(&mut Binder<'_>, QueryId, Query) -> Result<Expr>,
+    ) -> Result<Expr> {
+        let levels = check_levels(self.exprs.views.levels + statement.levels())?;
+        let mut inner = Binder::of_statement(self.context, statement, &[]);
+        inner.continue_from(self, statement.sql());
 
-        let mut inner = Binder {
-            columns: std::mem::take(&mut self.columns),
-            scopes: self.scopes.iter().map(|_| Scope::default()).collect(),
-            subplans: self.subplans,
-            unreached: self.unreached,
-            view_levels: levels,
-            views: Views { levels, ..Views::default() },
-            inlines: false,
-            ..Binder::of_statement(self.context, statement, &[])
+        let exprs = &mut inner.exprs;
+        (exprs.unreached, exprs.view_levels, exprs.views.levels) = (self.exprs.unreached, levels, levels);
+        (exprs.inlines, exprs.rights.is_checked) = (false, self.exprs.rights.is_checked);
+
+        let lower = |inner: &mut Binder<'_>, tree: &Tree, root| {
+            inner.typed_query(tree, root).and_then(|query| enclose(inner, root, query))
         };
-        inner.rights.is_checked = self.rights.is_checked;
-        let bound =
-            with_room(statement.levels(), || inner.in_clause(super::Clause::Output, |inner| inner.bind(expression)));
-
-        let has_parameters = !inner.params.is_empty();
-        self.routines.append(&mut inner.routines);
-        *self.has_complex_constants.get_mut() |= inner.may_have_read_clock();
+        let bound = with_room(statement.levels(), || inner.with_statement(&statement.kind, lower));
+        let has_parameters = !inner.exprs.params.is_empty();
+        *self.exprs.has_complex_constants.get_mut() |= inner.exprs.may_have_read_clock();
         self.absorb(inner);
 
         if has_parameters {
@@ -239,26 +174,16 @@ impl Binder<'_> {
 
     /// Takes over the columns and the findings of a binder for a part of this statement.
     fn absorb(&mut self, mut inner: Binder<'_>) {
-        (self.columns, self.subplans) = (inner.columns, inner.subplans);
+        (self.exprs.columns, self.subplans) = (inner.exprs.columns, inner.subplans);
         self.tables.append(&mut inner.tables);
         self.past_reads.append(&mut inner.past_reads);
         self.scanned.append(&mut inner.scanned);
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
-        self.uses_advisory_locks |= inner.uses_advisory_locks;
-        self.measures_relations |= inner.measures_relations;
-        self.calls_routines |= inner.calls_routines;
-        self.changes_settings |= inner.changes_settings;
-        self.view_levels = self.view_levels.max(inner.view_levels);
-    }
-
-    /// The OID of the relation whose query or condition is being bound.
-    pub(super) fn innermost_definition(&self) -> Option<u32> {
-        self.views.open.last().copied()
-    }
-
-    /// Within how many definitions of the relation of this OID this stands.
-    pub(super) fn times_within(&self, id: u32) -> usize {
-        self.views.open.iter().filter(|open| **open == id).count()
+        self.exprs.uses_advisory_locks |= inner.exprs.uses_advisory_locks;
+        self.exprs.measures_relations |= inner.exprs.measures_relations;
+        self.exprs.calls_routines |= inner.exprs.calls_routines;
+        self.exprs.changes_settings |= inner.exprs.changes_settings;
+        self.exprs.view_levels = self.exprs.view_levels.max(inner.exprs.view_levels);
     }
 
     pub(super) fn expand_view(
@@ -267,7 +192,7 @@ impl Binder<'_> {
         definition: &ViewDefinition,
         lock: Option<LockMode>,
     ) -> Result<(Rel, Item)> {
-        if self.times_within(view.id) > 0 {
+        if self.exprs.views.times_within(view.id) > 0 {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return fail(code::INVALID_OBJECT_DEFINITION, message);
         }
@@ -297,7 +222,7 @@ impl Binder<'_> {
         for (position, output) in outputs.into_iter().enumerate().take(view.columns.len()) {
             let value = self.as_view_column(output.expr, &view.columns[position])?;
             let id = self.new_column(value.ty.clone());
-            self.columns[id].origin = Some((view.clone(), position));
+            self.exprs.columns[id].origin = Some((view.clone(), position));
             computed.push((id, value));
         }
         let names = view.columns.iter().map(|column| column.name.clone()).collect();
@@ -307,15 +232,7 @@ impl Binder<'_> {
 
     /// Casts an output of a view's query to its column's type, which an earlier release may have derived differently.
     pub fn as_view_column(&mut self, value: Expr, column: &sql_catalog::ColumnDescriptor) -> Result<Expr> {
-        if value.ty.base == column.ty || !column.ty.is_string() { Ok(value) } else { self.assign(value, column) }
-    }
-
-    pub(super) fn is_within_view(&self) -> bool {
-        self.views.definition.is_some()
-    }
-
-    pub(super) fn is_defining_view(&self) -> bool {
-        self.views.is_resolving
+        if value.ty.base == column.ty || !column.ty.is_string() { Ok(value) } else { self.exprs.assign(value, column) }
     }
 }
 

@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::{self as def, Body, Part, QueryId, SetOperator, Tree};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_types::{Field, PgType, Type};
-use sqlparser::ast::{self, SetExpr};
 
-use super::scope::rename;
-use super::{Binder, Output, Query, Result, fail, is_bare, name_parts, normalize, refuse_any};
-use crate::tree::{ColumnId, Cte, CteBody, JoinKind, Node, Op, Rel, SetKind, Traits};
+use super::Binder;
+use super::query::Query;
+use crate::errors::{Result, misplaced_recursion};
+use crate::expressions::collation::COLLATION_MISMATCH;
+use crate::expressions::columns::Output;
+use crate::resolver::binding_order;
+use crate::tree::{ColumnId, Cte, CteBody, Expr, JoinKind, Node, Op, Rel, SetKind, Traits};
 
 /// A query that FROM can name.
 pub(super) struct Named {
@@ -34,10 +38,17 @@ enum Rows {
 }
 
 impl Binder<'_> {
-    /// Binds something that may name the queries of a WITH.
-    pub fn with<T>(&mut self, query: &ast::Query, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let Some(with) = &query.with else { return bind(self) };
-        self.scoped_with(|binder| binder.name_queries(with, query).and_then(|()| bind(binder)))
+    /// Lowers something that may read the WITH items of a query.
+    pub(super) fn with<T>(
+        &mut self,
+        tree: &Tree,
+        id: QueryId,
+        lower: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        if tree[id].with.is_empty() {
+            return lower(self);
+        }
+        self.scoped_with(|binder| binder.name_queries(tree, id).and_then(|()| lower(binder)))
     }
 
     /// Forgets the WITH items that `bind` names when it returns.
@@ -48,52 +59,62 @@ impl Binder<'_> {
         bound
     }
 
-    fn name_queries(&mut self, with: &ast::With, whole: &ast::Query) -> Result<()> {
-        for cte in binding_order(&with.cte_tables, with.recursive, |cte| &cte.alias)? {
-            let depth = self.scopes.len();
-            let query = match self.cte_query(cte, with.recursive) {
+    fn name_queries(&mut self, tree: &Tree, id: QueryId) -> Result<()> {
+        let whole = &tree[id];
+        for cte in in_binding_order(tree, whole)? {
+            let query = match self.cte_query(tree, cte, whole.is_recursive) {
                 // A query that nothing reads needs no privileges.
                 Err(error)
                     if error.code == code::INSUFFICIENT_PRIVILEGE
-                        && self.rights.is_checked
-                        && !mentions(whole, &normalize(&cte.alias.name)) =>
+                        && self.exprs.rights.is_checked
+                        && !tree.reads_cte(tree.parts_of(Part::Query(id)), &cte.name)
+                        && whole.with.iter().all(|other| !tree.reads_cte([Part::Query(other.query)], &cte.name)) =>
                 {
-                    self.scopes.truncate(depth);
-                    self.without_checks(|binder| binder.cte_query(cte, with.recursive))?;
-                    self.named.push(Named {
-                        name: normalize(&cte.alias.name),
-                        columns: Vec::new(),
-                        rows: Rows::Denied(error),
-                    });
+                    self.without_checks(|binder| binder.cte_query(tree, cte, whole.is_recursive))?;
+                    self.named.push(Named { name: cte.name.clone(), columns: Vec::new(), rows: Rows::Denied(error) });
                     continue;
                 }
                 bound => bound?,
             };
-            self.name_query(cte, query, self.has_steps && self.locks_rows.is_some())?;
+            self.name_query(cte, query, self.has_steps && self.locks_rows.is_some());
         }
         Ok(())
     }
 
-    /// Binds the query of one WITH item.
-    pub(crate) fn cte_query(&mut self, cte: &ast::Cte, is_recursive: bool) -> Result<Query> {
-        if is_recursive {
-            return self.recursive(cte, &normalize(&cte.alias.name));
+    /// Lowers the query of one WITH item.
+    pub(crate) fn cte_query(&mut self, tree: &Tree, cte: &def::Cte, is_recursive: bool) -> Result<Query> {
+        let mut id = cte.query;
+        while let (Body::Nested(inner), true) = (&tree[id].body, tree[id].with.is_empty() && tree[id].is_bare()) {
+            id = *inner;
         }
-        self.refuse_traversal(&cte.alias)?;
-        self.resolved_query(&cte.query)
+
+        match tree[id].body {
+            Body::SetOperation { operator: SetOperator::Union, is_all, left, right }
+                if is_recursive && tree.reads_cte([Part::Query(right)], &cte.name) =>
+            {
+                self.scoped_with(|binder| {
+                    let own = binder.named.len();
+                    let rows = Rows::Forbidden("outside the second term of its UNION");
+                    binder.named.push(Named { name: cte.name.clone(), columns: Vec::new(), rows });
+
+                    let terms = |binder: &mut Self| binder.recursive_union(tree, cte, own, [left, right], is_all);
+                    binder.with(tree, id, |binder| binder.nested(terms))
+                })
+            }
+            _ => self.typed_query(tree, cte.query),
+        }
     }
 
     /// Makes a bound WITH query visible to FROM clauses. The planner never inlines a fenced query.
-    pub(crate) fn name_query(&mut self, cte: &ast::Cte, query: Query, is_fenced: bool) -> Result<()> {
-        let name = normalize(&cte.alias.name);
-        let columns = columns_of(&query, cte)?;
+    pub(crate) fn name_query(&mut self, cte: &def::Cte, query: Query, is_fenced: bool) {
+        let name = cte.name.clone();
+        let columns = columns_of(&query, cte);
         let (rel, ids) = self.materialize(query);
 
         let (id, outer, traits) = (self.next_subplan(), rel.outer(), rel.traits());
-        let is_fenced = is_fenced || cte.materialized == Some(ast::CteAsMaterialized::Materialized);
+        let is_fenced = is_fenced || cte.is_materialized == Some(true);
         let cte = Cte { id, name: name.clone(), body: CteBody::Query(rel), columns: ids, outer, traits, is_fenced };
         self.named.push(Named { name, columns, rows: Rows::Bound(Arc::new(cte)) });
-        Ok(())
     }
 
     /// The highest ID of the visible WITH queries.
@@ -102,15 +123,10 @@ impl Binder<'_> {
     }
 
     /// Makes a [shared](CteBody::Shared) WITH item visible to FROM clauses. `fields` is `None` if it lacks RETURNING.
-    pub(crate) fn name_shared(
-        &mut self,
-        alias: &ast::TableAlias,
-        position: usize,
-        fields: Option<Vec<Field>>,
-    ) -> Result<()> {
+    pub(crate) fn name_shared(&mut self, item: &def::Cte, position: usize, fields: Option<Vec<Field>>) {
         let cte = Cte {
             id: self.next_subplan(),
-            name: normalize(&alias.name),
+            name: item.name.clone(),
             body: CteBody::Shared(position),
             columns: Vec::new(),
             outer: Vec::new(),
@@ -119,8 +135,7 @@ impl Binder<'_> {
         };
         let rows = if fields.is_some() { Rows::Unread(Arc::new(cte)) } else { Rows::NotReturned(position) };
         let columns = fields.into_iter().flatten().map(|Field { name, ty }| (name, ty)).collect();
-        self.named.push(Named { name: normalize(&alias.name), columns: renamed(columns, alias)?, rows });
-        Ok(())
+        self.named.push(Named { name: item.name.clone(), columns: renamed(columns, item), rows });
     }
 
     /// Ends the scope of a statement's top-level WITH. Returns the positions of the shared items that nothing reads.
@@ -134,8 +149,8 @@ impl Binder<'_> {
     }
 
     /// Whether a query uses the name of a visible WITH item.
-    pub(crate) fn mentions_with_item(&self, query: &ast::Query) -> bool {
-        self.named.iter().any(|named| mentions(query, &named.name))
+    pub(crate) fn mentions_with_item(&self, tree: &Tree, id: QueryId) -> bool {
+        self.named.iter().any(|named| tree.reads_cte([Part::Query(id)], &named.name))
     }
 
     /// Reads the WITH query or the transition table of this name, if there is one.
@@ -153,12 +168,9 @@ impl Binder<'_> {
                 self.named[place].rows = Rows::Bound(cte.clone());
                 Node::Cte(cte, ids)
             }
-            Rows::NotReturned(_) => {
-                let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
-                return fail(code::FEATURE_NOT_SUPPORTED, message);
-            }
+            Rows::NotReturned(_) => return Ok(None),
             Rows::Denied(error) => return Err(error.clone()),
-            Rows::Forbidden(how) => return Err(misplaced(name, how)),
+            Rows::Forbidden(how) => return Err(misplaced_recursion(name, how)),
             &Rows::WorkTable(round, named) => {
                 columns.truncate(named);
                 self.named[place].rows = Rows::Forbidden("more than once");
@@ -168,68 +180,39 @@ impl Binder<'_> {
         Ok(Some((Rel::leaf(node), columns)))
     }
 
-    fn recursive(&mut self, cte: &ast::Cte, name: &str) -> Result<Query> {
-        let (own, mut query) = (self.named.len(), &*cte.query);
-        while let (SetExpr::Query(inner), None, true) = (&*query.body, &query.with, is_bare(query)) {
-            query = inner;
-        }
-        let rows = Rows::Forbidden("outside the second term of its UNION");
-        self.named.push(Named { name: name.to_owned(), columns: Vec::new(), rows });
-        let bound = match &*query.body {
-            SetExpr::SetOperation { left, op: ast::SetOperator::Union, set_quantifier, right }
-                if mentions(&**right, name) =>
-            {
-                refuse_any(&[(!is_bare(query), "ORDER BY, LIMIT or a lock in a recursive query")])?;
-                let terms = |binder: &mut Self| binder.recursive_union(cte, own, [left, right], *set_quantifier);
-                self.with(query, |binder| binder.nested(terms))
-            }
-            _ => self.refuse_traversal(&cte.alias).and_then(|()| self.resolved_query(query)),
-        };
-        self.named.truncate(own);
-        bound
-    }
-
-    /// Refuses SEARCH and CYCLE behind a query that is not recursive.
-    pub(crate) fn refuse_traversal(&self, alias: &ast::TableAlias) -> Result<()> {
-        self.annotations
-            .traversal(&alias.name)
-            .map_or(Ok(()), |_| fail(code::SYNTAX_ERROR, "WITH query is not recursive"))
-    }
-
     fn recursive_union(
         &mut self,
-        cte: &ast::Cte,
+        tree: &Tree,
+        cte: &def::Cte,
         own: usize,
-        terms: [&SetExpr; 2],
-        quantifier: ast::SetQuantifier,
+        terms: [QueryId; 2],
+        is_all: bool,
     ) -> Result<Query> {
-        let Query { rel, outputs } = self.with_members(|binder| binder.body(terms[0]), |term| &mut term.rel)?;
-        let mut first = Query { rel, outputs: self.resolve_outputs(outputs)? };
-        let (round, traversal) = (self.new_column(PgType::Int8), self.annotations.traversal(&cte.alias.name));
-        let names: Vec<String> = columns_of(&first, cte)?.into_iter().map(|(name, _)| name).collect();
-        if let Some(traversal) = traversal {
-            first = self.traversing(first, &names, traversal, &[])?;
+        let Query { rel, outputs } =
+            self.with_members(|binder| binder.set_operand(tree, terms[0]), |term| &mut term.rel)?;
+        let mut first = Query { rel, outputs: self.exprs.resolve_outputs(outputs)? };
+        let names: Vec<String> = columns_of(&first, cte).into_iter().map(|(name, _)| name).collect();
+
+        let (round, traverses) = (self.new_column(PgType::Int8), cte.search.is_some() || cte.cycle.is_some());
+        if traverses {
+            first = self.traversing(tree, first, &names, cte, &[])?;
         }
         (self.named[own].columns, self.named[own].rows) =
-            (columns_of(&first, cte)?, Rows::WorkTable(round, names.len()));
-        let mut step = self.with_members(|binder| binder.body(terms[1]), |term| &mut term.rel)?;
-        if matches!(self.named[own].rows, Rows::WorkTable(..)) {
-            // The name was another's.
-            return self
-                .refuse_traversal(&cte.alias)
-                .and_then(|()| self.set_operation(SetKind::Union, quantifier, [first, step]));
-        }
-        if let Some(traversal) = traversal.filter(|_| step.outputs.len() == names.len()) {
+            (columns_of(&first, cte), Rows::WorkTable(round, names.len()));
+
+        let mut step = self.with_members(|binder| binder.set_operand(tree, terms[1]), |term| &mut term.rel)?;
+        if traverses && step.outputs.len() == names.len() {
             // The further columns are made of values of the types that the first term has.
             for (output, model) in step.outputs.iter_mut().zip(&first.outputs) {
-                output.expr = self.unify(vec![model.expr.clone(), output.expr.clone()], "UNION")?.0.remove(1);
+                output.expr = self.exprs.unify(vec![model.expr.clone(), output.expr.clone()], "UNION")?.0.remove(1);
             }
             let before = self.last_round(&step.rel, round)?;
-            step = self.traversing(step, &names, traversal, &before[names.len()..])?;
+            step = self.traversing(tree, step, &names, cte, &before[names.len()..])?;
         }
-        let query = self.set_operation(SetKind::Recursive(round), quantifier, [first, step])?;
+
+        let query = self.set_operation(SetKind::Recursive(round), is_all, [first, step])?;
         let Named { name, columns, .. } = &self.named[own];
-        reads_work_table(&query.rel.inputs[1], round).map_err(|how| misplaced(name, how))?;
+        reads_work_table(&query.rel.inputs[1], round).map_err(|how| misplaced_recursion(name, how))?;
         for (number, ((_, first), overall)) in (1..).zip(columns.iter().zip(&query.outputs)) {
             let overall = &overall.expr.ty;
             let is_same = first.base == overall.base || (first.fields.is_some() && first.fields == overall.fields);
@@ -248,54 +231,70 @@ impl Binder<'_> {
                 let message =
                     format!("recursive query \"{name}\" column {number} changes its collation in the recursive term");
                 let hint = "Use the COLLATE clause to set the collation of the non-recursive term.";
-                return Err(SqlError::new(super::collation::COLLATION_MISMATCH, message).hint(hint));
+                return Err(SqlError::new(COLLATION_MISMATCH, message).hint(hint));
             }
         }
         Ok(query)
     }
-}
 
-fn columns_of(query: &Query, cte: &ast::Cte) -> Result<Vec<(String, Type)>> {
-    renamed(query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect(), &cte.alias)
-}
+    /// A term with the columns of SEARCH and CYCLE. `names` are those of its own. See [`ExprBuilder::traverse`].
+    fn traversing(
+        &mut self,
+        tree: &Tree,
+        term: Query,
+        names: &[String],
+        cte: &def::Cte,
+        before: &[Expr],
+    ) -> Result<Query> {
+        let outputs = self.exprs.resolve_outputs(term.outputs)?;
+        let (rel, ids) = self.materialize(Query { rel: term.rel, outputs });
+        let mut outputs = self.named_columns(names.to_vec(), &ids);
 
-fn renamed(mut columns: Vec<(String, Type)>, alias: &ast::TableAlias) -> Result<Vec<(String, Type)>> {
-    rename(columns.iter_mut().map(|(name, _)| name), alias, "WITH query")?;
-    Ok(columns)
-}
+        let marks = match cte.cycle.as_ref().and_then(|cycle| cycle.values) {
+            Some([marked, unmarked]) => Some([self.expression(tree, marked)?, self.expression(tree, unmarked)?]),
+            None => None,
+        };
+        let conditions = self.exprs.traverse(&mut outputs, cte, marks, before)?;
+        Ok(Query { rel: rel.filter(conditions), outputs })
+    }
 
-/// Whether a syntax tree names this relation without a schema.
-pub(crate) fn mentions(tree: &impl ast::Visit, name: &str) -> bool {
-    sql_parser::count_relations(tree, |relation| name_parts(relation).is_ok_and(|parts| parts == [name])) > 0
-}
-
-/// The order in which to bind WITH items. Under RECURSIVE an item may name a later one, which is then bound first.
-pub(crate) fn binding_order<T: ast::Visit>(
-    items: &[T],
-    is_recursive: bool,
-    alias: fn(&T) -> &ast::TableAlias,
-) -> Result<Vec<&T>> {
-    let mut todo: Vec<(String, &T)> = Vec::new();
-    for item in items {
-        let name = normalize(&alias(item).name);
-        if todo.iter().any(|(known, _)| *known == name) {
-            return fail(code::DUPLICATE_ALIAS, format!("WITH query name \"{name}\" specified more than once"));
+    /// The columns of the last round's row in a recursive term, which must come through to its own rows.
+    fn last_round(&self, term: &Rel, round: ColumnId) -> Result<Vec<Expr>> {
+        let mut pending = vec![term];
+        while let Some(rel) = pending.pop() {
+            match &rel.node {
+                Node::WorkTable(own, ids) if *own == round => {
+                    return Ok(ids.iter().map(|id| self.column(*id)).collect());
+                }
+                Node::Join(JoinKind::Inner | JoinKind::Left | JoinKind::Expand, _)
+                | Node::Filter(_)
+                | Node::Map(_)
+                | Node::Window(_) => {
+                    pending.extend(&rel.inputs);
+                }
+                _ => {}
+            }
         }
-        todo.push((name, item));
+        Err(SqlError::unsupported("SEARCH or CYCLE where the recursive reference is not at the top of its SELECT"))
     }
-
-    let mut ordered = Vec::new();
-    while !todo.is_empty() {
-        let waits = |(own, item): &(String, &T)| todo.iter().any(|(other, _)| other != own && mentions(*item, other));
-        let ready = todo.iter().position(|item| !is_recursive || !waits(item));
-        let ready = ready.ok_or_else(|| SqlError::unsupported("mutual recursion between WITH items"))?;
-        ordered.push(todo.remove(ready).1);
-    }
-    Ok(ordered)
 }
 
-fn misplaced(name: &str, how: &str) -> SqlError {
-    SqlError::new(code::INVALID_RECURSION, format!("recursive reference to query \"{name}\" must not appear {how}"))
+/// The WITH items of a query, each after those that it reads.
+pub(crate) fn in_binding_order<'t>(tree: &Tree, query: &'t def::Query) -> Result<Vec<&'t def::Cte>> {
+    let items = &query.with;
+    let reads = |one: usize, other: usize| {
+        query.is_recursive && tree.reads_cte([Part::Query(items[one].query)], &items[other].name)
+    };
+    Ok(binding_order(items.len(), reads)?.into_iter().map(|index| &items[index]).collect())
+}
+
+fn columns_of(query: &Query, cte: &def::Cte) -> Vec<(String, Type)> {
+    renamed(query.outputs.iter().map(|output| (output.name.clone(), output.expr.ty.clone())).collect(), cte)
+}
+
+fn renamed(mut columns: Vec<(String, Type)>, cte: &def::Cte) -> Vec<(String, Type)> {
+    columns.iter_mut().zip(&cte.column_aliases).for_each(|((name, _), alias)| name.clone_from(alias));
+    columns
 }
 
 /// Whether an operator reads the rows of the last round; where, in words, if more of them could make for fewer results there.

@@ -11,26 +11,27 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{NodeKind, RangeKind, Tree};
+use sql_catalog::definition::{self as def, Body, NodeKind, QueryId, RangeId, RangeKind, Select, Tree};
 use sql_catalog::{
     BaseRelation, Catalog, ColumnDescriptor, Command, EnabledRoles, Hierarchy, Privileges, Table, Updatability,
     WritePath,
 };
 use sql_error::{SqlError, code};
-use sqlparser::ast::{self, GroupByExpr, SetExpr, TableFactor};
 
-use super::expansion::pin_index;
-use super::rights::Rights;
-use super::scope::Item;
-use super::standard_body::TargetOrigin;
-use super::{Binder, Clause, Output, Result, fail, normalize};
+use super::Binder;
+use super::item::Item;
+use crate::errors::{Result, fail, missing};
+use crate::expressions::columns::{Clause, Output};
+use crate::expressions::rights::Rights;
+use crate::names::find_column;
 use crate::tree::{ColumnId, Columns, Expr, Node, Op, Rel};
 
 /// What a statement names to write to, and where its rows go.
 #[derive(Clone)]
 pub struct Written {
     path: WritePath,
-    origin: TargetOrigin,
+    /// The relation whose column IDs the statement uses. A dump's rows for a partition may go to its root instead.
+    pub(crate) listed: Arc<Table>,
     /// As whom each relation of the path is used.
     rights: Vec<Rights>,
     /// Set if the statement may write descendants of the table.
@@ -62,20 +63,9 @@ impl Written {
         self.path.end()
     }
 
-    /// The name of a target column, which a stored statement pins by its ID.
-    pub(crate) fn column_name(&self, name: &ast::Ident) -> String {
-        let pinned = self.pinned_id(name).and_then(|id| self.named().column_by_id(id));
-        pinned.map_or_else(|| normalize(name), |column| column.name.clone())
-    }
-
-    /// The same for the constraint of ON CONFLICT.
-    pub(crate) fn constraint_name(&self, name: &ast::Ident) -> String {
-        let pinned = self.pinned_id(name).and_then(|id| self.table().all_indexes().find(|index| index.id == id));
-        pinned.map_or_else(|| normalize(name), |index| index.name.clone())
-    }
-
-    fn pinned_id(&self, name: &ast::Ident) -> Option<u32> {
-        pin_index(&name.value).filter(|_| matches!(self.origin, TargetOrigin::Pinned(_)))?.try_into().ok()
+    /// The position in the named relation of the column with this ID in the statement.
+    pub(crate) fn named_position(&self, id: u32) -> Result<usize> {
+        find_column(self.named(), &self.listed.column_by_id(id).ok_or_else(|| missing("column"))?.name)
     }
 
     /// Whose privileges on that count.
@@ -214,12 +204,12 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// As [`WritePath::of`]; 42501 if a view does not grant the command.
-    pub fn written(&mut self, name: &ast::ObjectName, named: &Arc<Table>, command: Command) -> Result<Written> {
+    pub fn written(&mut self, named: &Arc<Table>, command: Command) -> Result<Written> {
         let path = WritePath::of(self.context.catalog, named, command, true)?;
         self.tables.extend(path.relations().iter().map(|relation| relation.id));
         let below = path.relations().iter().map(|view| self.rights_within(view.id));
-        let rights = std::iter::once(self.rights.clone()).chain(below).take(path.relations().len()).collect();
-        let written = Written { origin: self.target_origin(name, &path), path, rights, hierarchy: None };
+        let rights = std::iter::once(self.exprs.rights.clone()).chain(below).take(path.relations().len()).collect();
+        let written = Written { listed: named.clone(), path, rights, hierarchy: None };
         for (view, rights) in written.views() {
             match command {
                 Command::Delete => rights.counted().require(view.securable(), Privileges::DELETE)?,
@@ -232,15 +222,15 @@ impl Binder<'_> {
 
     /// Whether the statement is, or is becoming, a part of a routine's stored body.
     pub(crate) fn is_in_definition(&self) -> bool {
-        self.recording.is_some() || self.pinned.is_some()
+        self.exprs.is_defining || self.exprs.is_stored
     }
 
     /// Whether a written table's descendants are excluded by ONLY. The innermost view decides that, if there is one.
     pub(crate) fn writes_only(&mut self, written: &Written, in_statement: bool) -> Result<bool> {
         match written.views().last().and_then(|(view, _)| Some((view.id, view.view.as_ref()?))) {
-            Some((id, definition)) => self.within_view(id, definition, |_, query| {
-                let (select, ..) = simple_select(query).map_err(|_| not_updatable())?;
-                Ok(sql_parser::syntax::is_only(&select.from[0].relation))
+            Some((id, definition)) => self.within_view(id, definition, |_, tree, root| {
+                let (select, _) = simple_select(tree, root).map_err(|_| not_updatable())?;
+                Ok(matches!(tree[select.from[0]].kind, RangeKind::Relation { is_only: true, .. }))
             }),
             None => Ok(in_statement),
         }
@@ -248,15 +238,14 @@ impl Binder<'_> {
 
     /// Binds the policies of the table as whoever writes to it.
     pub fn as_writer<T>(&mut self, written: &Written, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let own = std::mem::replace(&mut self.rights, written.rights[written.rights.len() - 1].clone());
+        let own = std::mem::replace(&mut self.exprs.rights, written.rights[written.rights.len() - 1].clone());
         let bound = bind(self);
-        self.rights = own;
+        self.exprs.rights = own;
         bound
     }
 
-    /// Makes the written relation known under its alias or its own name. Returns all rows of the table: see
-    /// [`WrittenRow::shown`]. As in PostgreSQL, a name that is already taken is an error only where it is used.
-    pub fn add_written(&mut self, written: &Written, alias: Option<&str>) -> Result<(Rel, WrittenRow)> {
+    /// Makes the written relation the item of a range entry. Returns all rows of the table: see [`WrittenRow::shown`].
+    pub fn add_written(&mut self, written: &Written, range: RangeId) -> Result<(Rel, WrittenRow)> {
         let table = written.table();
         let (rel, item, columns) = match &table.view {
             Some(definition) => {
@@ -271,9 +260,13 @@ impl Binder<'_> {
                 (rel, item, columns)
             }
         };
-        let (views, item) = self.through(written.path.relations(), item)?;
-        let mut item = self.name_item(item, written.named(), alias);
-        self.identify_target(written.origin, &mut item);
+        let (views, mut item) = self.through(written.path.relations(), item)?;
+        let listed_id = |column: &Output| written.listed.column(&column.name).map_or(0, |own| own.id);
+        item.column_ids = match written.listed.id == written.named().id {
+            true => self.column_ids(&item),
+            false => item.columns.iter().map(listed_id).collect(),
+        };
+        item.range = Some(range);
         self.scope().items.push(item);
         Ok((rel, WrittenRow { columns, views }))
     }
@@ -293,15 +286,15 @@ impl Binder<'_> {
         let ([view, base, ..], Some(definition)) = (relations, &relations[0].view) else {
             return Ok((Vec::new(), row));
         };
-        let (mut views, conditions, outputs) = self.within_view(view.id, definition, |inner, query| {
-            let (select, _, alias) = simple_select(query).map_err(|_| not_updatable())?;
+        let (mut views, conditions, outputs) = self.within_view(view.id, definition, |inner, tree, root| {
+            let (select, _) = simple_select(tree, root).map_err(|_| not_updatable())?;
             let (views, mut item) = inner.through(&relations[1..], row)?;
-            inner.hide_later_columns(base, &mut item);
-            inner.pin_item(&mut item, alias);
-            inner.add_item(inner.name_item(item, base, None), alias)?;
-            let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(&select.projection))?;
-            let conditions = inner.conditions(select.selection.as_ref(), Clause::Row("WHERE"))?;
-            Ok((views, conditions, inner.resolve_outputs(outputs)?))
+            item.columns.truncate(inner.exprs.views.known_columns(base));
+            inner.match_range(tree, select.from[0], &mut item);
+            inner.scope().items.push(item);
+            let outputs = inner.in_clause(Clause::Row("SELECT"), |inner| inner.outputs(tree, &select.targets))?;
+            let conditions = inner.conditions(tree, select.filter, Clause::Row("WHERE"))?;
+            Ok((views, conditions, inner.exprs.resolve_outputs(outputs)?))
         })?;
         let (columns, item) = self.columns_of_view(view, outputs)?;
         views.push(ViewRow { view: view.clone(), conditions, columns });
@@ -309,18 +302,17 @@ impl Binder<'_> {
     }
 
     /// Whether a view that has this query is automatically updatable.
-    pub(super) fn updatability(&mut self, query: &ast::Query) -> Result<Updatability> {
+    pub(super) fn updatability(&mut self, tree: &Tree, root: QueryId) -> Result<Updatability> {
         let refused = |such: &str| Ok(Updatability::Refused(such.to_owned()));
-        let (select, order, _) = match simple_select(query) {
+        let (select, query) = match simple_select(tree, root) {
             Ok(parts) => parts,
             Err(such) => return refused(such),
         };
         self.nested(|binder| {
-            binder.sources(&select.from)?;
-            binder.name_windows(&select.named_window)?;
-            binder.scope().clause = Clause::Output;
-            let mut outputs = binder.outputs(&select.projection)?;
-            binder.ordering(order, None, &mut outputs)?;
+            binder.sources(tree, &select.from)?;
+            binder.exprs.set_clause(Clause::Output);
+            let mut outputs = binder.outputs(tree, &select.targets)?;
+            binder.ordering(tree, query, &mut outputs)?;
             let (catalog, scope) = (binder.context.catalog, binder.scope());
             let base = scope.items[0].relation.and_then(|id| catalog.table(id));
             let base = match base.filter(|base| !base.is_materialized_view()) {
@@ -331,7 +323,7 @@ impl Binder<'_> {
                 Some(base) => base,
             };
             let column_id = |output: &Output| {
-                let (of, position) = binder.columns[output.expr.as_column()?].origin.as_ref()?;
+                let (of, position) = binder.exprs.columns[output.expr.as_column()?].origin.as_ref()?;
                 (of.id == base.id).then(|| base.columns[*position].id)
             };
             Ok(Updatability::Through(BaseRelation {
@@ -344,37 +336,35 @@ impl Binder<'_> {
 
 const OF_SEVERAL: &str = "that do not select from a single table or view";
 
-type SimpleSelect<'q> = (&'q ast::Select, Option<&'q ast::OrderBy>, Option<&'q ast::TableAlias>);
-
-/// A query's one SELECT from one name, with its ORDER BY and the alias of that name; or else the views that have such a query.
-fn simple_select(mut query: &ast::Query) -> Result<SimpleSelect<'_>, &'static str> {
+/// A query's one SELECT from one relation, with the query around it; or else the views that have such a query.
+fn simple_select(tree: &Tree, mut id: QueryId) -> Result<(&Select, &def::Query), &'static str> {
     let select = loop {
-        match &*query.body {
-            _ if query.with.is_some() => return Err("containing WITH"),
-            _ if query.limit_clause.is_some() || query.fetch.is_some() => return Err("containing LIMIT or OFFSET"),
-            SetExpr::Query(inner) => query = inner,
-            SetExpr::Select(select) => break select,
-            SetExpr::SetOperation { .. } => return Err("containing UNION, INTERSECT, or EXCEPT"),
+        let query = &tree[id];
+        match &query.body {
+            _ if !query.with.is_empty() => return Err("containing WITH"),
+            _ if query.limit.or(query.offset).is_some() => return Err("containing LIMIT or OFFSET"),
+            Body::Nested(inner) => id = *inner,
+            Body::Select(select) => break select,
+            Body::SetOperation { .. } => return Err("containing UNION, INTERSECT, or EXCEPT"),
             _ => return Err(OF_SEVERAL),
         }
     };
-    match &select.from[..] {
-        _ if select.distinct.as_ref().is_some_and(|distinct| *distinct != ast::Distinct::All) => {
-            Err("containing DISTINCT")
-        }
-        _ if !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) => {
-            Err("containing GROUP BY")
-        }
+
+    match select.from[..] {
+        _ if select.is_distinct || !select.distinct_on.is_empty() => Err("containing DISTINCT"),
+        _ if !select.group_by.is_empty() => Err("containing GROUP BY"),
         _ if select.having.is_some() => Err("containing HAVING"),
-        [ast::TableWithJoins { relation: TableFactor::Table { alias, sample, .. }, joins }] if joins.is_empty() => {
-            if sample.is_some() {
-                Err("containing TABLESAMPLE")
-            } else {
-                Ok((select, query.order_by.as_ref(), alias.as_ref()))
-            }
-        }
+        [only] => match tree[only].kind {
+            RangeKind::Relation { sample: Some(_), .. } => Err("containing TABLESAMPLE"),
+            RangeKind::Relation { .. } | RangeKind::System { .. } => Ok((select, &tree[id])),
+            _ => Err(OF_SEVERAL),
+        },
         _ => Err(OF_SEVERAL),
     }
+}
+
+fn not_updatable() -> SqlError {
+    SqlError::internal("an updatable view keeps a query that is not simple")
 }
 
 /// Whether a view uses a relation's whole row, or a system column that is computed from the row.
@@ -386,8 +376,4 @@ fn reads_all_columns(view: &Tree, relation: u32) -> bool {
         }
         _ => false,
     })
-}
-
-fn not_updatable() -> SqlError {
-    SqlError::internal("an updatable view keeps a query that is not simple")
 }

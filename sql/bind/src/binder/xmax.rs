@@ -1,10 +1,11 @@
 //! The system column `xmax`. Rows do not store it, so only the INSERT that writes a row can report it.
 
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_types::{Datum, PgType};
 
-use super::scope::Item;
-use super::{Binder, Clause, Result};
+use super::Binder;
+use crate::errors::Result;
+use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Comparison, Effect, Expr, Op, TransactionFunction};
 
 /// How RETURNING computes `xmax`: 0 for an inserted row, and the transaction's ID for one that ON CONFLICT has updated.
@@ -16,19 +17,8 @@ pub(crate) struct Xmax {
 }
 
 impl Binder<'_> {
-    /// Resolves a name that has failed with `error`, if it means `xmax`.
-    pub(super) fn xmax_or(&mut self, names: &[String], error: SqlError) -> Result<Expr> {
-        let is_table = |item: &Item| {
-            names.iter().nth_back(1).is_none_or(|qualifier| item.name.as_ref() == Some(qualifier))
-                && item
-                    .relation
-                    .is_some_and(|id| self.context.catalog.table(id).is_none_or(|table| !table.is_plain_view()))
-        };
-        let is_xmax = error.code == code::UNDEFINED_COLUMN && names.last().is_some_and(|name| name == "xmax");
-        if !is_xmax || !self.scopes.iter().flat_map(|scope| &scope.items).any(is_table) {
-            return Err(error);
-        }
-        if self.scope().clause != Clause::Row("RETURNING") {
+    pub(super) fn xmax(&mut self) -> Result<Expr> {
+        if self.exprs.clause() != Clause::Row("RETURNING") {
             return Err(unavailable());
         }
 
@@ -53,13 +43,6 @@ impl Binder<'_> {
         let arms = vec![self.column(is_updated), id, Expr::constant(Datum::Oid(0), PgType::Xid)];
         Ok(Some(Xmax { column, is_updated, value: Expr::new(Op::Case, arms, PgType::Xid) }))
     }
-}
-
-/// `age(xid)`. That of `xmin` is refused only for an actual row, so that migrations of empty tables work.
-pub(super) fn age(id: Expr) -> Expr {
-    let is_hash = matches!(&id.op, Op::Call(function) if function.name == sql_functions::XMIN_OF);
-    let function = if is_hash { TransactionFunction::RowAge } else { TransactionFunction::Age };
-    Expr::new(Op::Effect(Effect::Transaction(function)), vec![id], PgType::Int4)
 }
 
 fn only_compares_with_zero(output: &Expr, column: ColumnId) -> bool {

@@ -1,14 +1,16 @@
 //! Target columns and SET clauses.
 
-use sql_catalog::{ColumnDescriptor, Privileges, Table};
+use sql_catalog::definition::{self as def, NodeId, NodeKind, QueryId, Tree};
+use sql_catalog::{ColumnDescriptor, Privileges};
 use sql_context::Row;
 use sql_error::{SqlError, code};
-use sql_parser::dml::{Assignment, TargetColumn};
 use sql_types::Datum;
-use sqlparser::ast;
 
 use super::defaults::{default_of, refuse_generated_update};
-use crate::binder::{Binder, Clause, Written, is_default, normalize, row_fields};
+use crate::binder::{Binder, Written};
+use crate::errors::missing;
+use crate::expressions::array::Bracket;
+use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Columns, Expr};
 
 /// The column positions that receive the values of a SET clause.
@@ -27,12 +29,13 @@ enum Assigned {
 impl Assignments {
     /// Also returns the values, cast to their columns' types. `old` are the columns of the existing row.
     pub(super) fn bind(
-        list: &[Assignment],
+        tree: &Tree,
+        list: &[def::SetClause],
         written: &Written,
         old: &[ColumnId],
         binder: &mut Binder<'_>,
     ) -> Result<(Assignments, Vec<Expr>), SqlError> {
-        let mut set = SetClause { written, old, items: Vec::new() };
+        let mut set = SetClause { tree, written, old, items: Vec::new() };
         binder.in_clause(Clause::Row("UPDATE"), |binder| list.iter().try_for_each(|item| set.add(item, binder)))?;
         let (assigned, values) = set.items.into_iter().unzip();
         let assignments = Assignments(assigned);
@@ -90,51 +93,33 @@ impl Assignments {
     }
 }
 
-/// The position of a column that a statement names as a target.
-pub fn find_column(table: &Table, name: &str) -> Result<usize, SqlError> {
-    let missing = || {
-        SqlError::new(
-            code::UNDEFINED_COLUMN,
-            format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
-        )
-    };
-    table.position(name).ok_or_else(missing)
-}
-
 /// A SET clause while it is bound.
 struct SetClause<'a> {
+    tree: &'a Tree,
     written: &'a Written,
     old: &'a [ColumnId],
     items: Vec<(Assigned, Expr)>,
 }
 
 impl SetClause<'_> {
-    fn add(
-        &mut self,
-        Assignment { targets, is_row, value }: &Assignment,
-        binder: &mut Binder<'_>,
-    ) -> Result<(), SqlError> {
-        let targets = targets.iter().map(|target| resolve_target(self.written, target, Privileges::UPDATE));
-        let targets = targets.collect::<Result<Vec<_>, _>>()?;
-
-        match (if *is_row { row_fields(value) } else { Some(vec![value]) }, value) {
-            (Some(values), _) if values.len() == targets.len() => {
-                targets.into_iter().zip(values).try_for_each(|(target, value)| self.add_value(target, value, binder))
+    fn add(&mut self, clause: &def::SetClause, binder: &mut Binder<'_>) -> Result<(), SqlError> {
+        let target = |id: &NodeId| resolve_target(self.tree, self.written, *id, Privileges::UPDATE);
+        match clause {
+            def::SetClause::Column(column, value) => self.add_value(target(column)?, *value, binder),
+            def::SetClause::Row(columns, query) => {
+                self.add_subquery(&columns.iter().map(target).collect::<Result<Vec<_>, _>>()?, *query, binder)
             }
-            (Some(_), _) => Err(SqlError::syntax("number of columns does not match number of values")),
-            (None, ast::Expr::Subquery(query)) => self.add_subquery(&targets, query, binder),
-            _ => Err(SqlError::unsupported("a source for several columns that is no subquery and no ROW()")),
         }
     }
 
     fn add_value(
         &mut self,
-        (position, part): ResolvedTarget<'_>,
-        value: &ast::Expr,
+        (position, part): ResolvedTarget,
+        value: Option<NodeId>,
         binder: &mut Binder<'_>,
     ) -> Result<(), SqlError> {
         if part.is_whole() {
-            self.items.push((Assigned::Column(position), new_value(value, self.written, position, binder)?));
+            self.items.push((Assigned::Column(position), new_value(self.tree, value, self.written, position, binder)?));
             return Ok(());
         }
 
@@ -143,16 +128,16 @@ impl SetClause<'_> {
         let before = earlier.map_or(binder.column(self.old[position]), |at| self.items.remove(at).1);
 
         let column = &self.written.table().columns[position];
-        let value = part.bind(value, binder)?;
+        let value = part.bind(self.tree, value, binder)?;
         refuse_generated_update(column)?;
-        self.items.push((Assigned::Parts(position), part.assign(before, value, column, binder)?));
+        self.items.push((Assigned::Parts(position), part.assign(self.tree, [before, value], column, binder)?));
         Ok(())
     }
 
     fn add_subquery(
         &mut self,
-        targets: &[ResolvedTarget<'_>],
-        query: &ast::Query,
+        targets: &[ResolvedTarget],
+        query: QueryId,
         binder: &mut Binder<'_>,
     ) -> Result<(), SqlError> {
         if targets.iter().any(|(_, part)| !part.is_whole()) {
@@ -162,86 +147,96 @@ impl SetClause<'_> {
         let positions = Vec::from_iter(targets.iter().map(|(position, _)| *position));
         let columns = Vec::from_iter(positions.iter().map(|position| &self.written.table().columns[*position]));
         columns.iter().try_for_each(|column| refuse_generated_update(column))?;
-        self.items.push((Assigned::Columns(positions), binder.assigned_row(query, &columns)?));
+        self.items.push((Assigned::Columns(positions), binder.assigned_row(self.tree, query, &columns)?));
         Ok(())
     }
 }
 
 /// DEFAULT refers to the named relation. A view does not fall back to the defaults of its table.
-fn new_value(value: &ast::Expr, written: &Written, position: usize, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+fn new_value(
+    tree: &Tree,
+    value: Option<NodeId>,
+    written: &Written,
+    position: usize,
+    binder: &mut Binder<'_>,
+) -> Result<Expr, SqlError> {
     let column = &written.table().columns[position];
-    if is_default(value) && written.named().is_plain_view() {
+    if value.is_none() && written.named().is_plain_view() {
         refuse_generated_update(column)?;
         return match written.named_default(position) {
             Some(own) => default_of(own, binder.context.catalog, binder.context.session),
             None => binder.default_of_type(column),
         };
     }
-    if is_default(value) {
-        return default_of(column, binder.context.catalog, binder.context.session);
-    }
+    let Some(value) = value else { return default_of(column, binder.context.catalog, binder.context.session) };
     refuse_generated_update(column)?;
-    binder.bind_assigned(value, column)
+    let value = binder.expression(tree, value)?;
+    binder.exprs.assign(value, column)
 }
 
 /// The position of the column that is assigned to, and how much of it is.
-pub(super) type ResolvedTarget<'s> = (usize, Part<'s>);
+pub(super) type ResolvedTarget = (usize, Part);
 
 /// How much of a column is assigned to.
 #[derive(Clone, Copy)]
-pub(super) enum Part<'s> {
+pub(super) enum Part {
     Whole,
-    /// An element or a slice of an array.
-    Subscripts(&'s [ast::AccessExpr]),
-    /// A field of a composite type, by its path within the column.
-    Field(&'s [ast::Ident]),
+    /// An element or a slice of an array: this node of subscripts.
+    Subscripts(NodeId),
+    /// A field of a composite type: this node, which may select from another.
+    Field(NodeId),
 }
 
-impl Part<'_> {
+impl Part {
     pub fn is_whole(self) -> bool {
         matches!(self, Part::Whole)
     }
 
-    /// Binds the assigned value.
-    pub fn bind(self, value: &ast::Expr, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
-        let what = match self {
-            Part::Subscripts(_) if is_default(value) => "an array element",
-            Part::Field(_) if is_default(value) => "a subfield",
-            _ => return binder.bind(value),
-        };
-        Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT")))
+    /// Lowers the assigned value. `None` stands for DEFAULT.
+    pub fn bind(self, tree: &Tree, value: Option<NodeId>, binder: &mut Binder<'_>) -> Result<Expr, SqlError> {
+        let what = if let Part::Field(_) = self { "a subfield" } else { "an array element" };
+        let refusal = || SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT"));
+        binder.expression(tree, value.ok_or_else(refusal)?)
     }
 
     /// The column's value after the assignment, given its value before.
     pub fn assign(
         self,
-        before: Expr,
-        value: Expr,
+        tree: &Tree,
+        [before, value]: [Expr; 2],
         column: &ColumnDescriptor,
         binder: &mut Binder<'_>,
     ) -> Result<Expr, SqlError> {
         match self {
-            Part::Whole => binder.assign(value, column),
-            Part::Subscripts(subscripts) => binder.assign_subscripted(before, subscripts, value, column),
-            Part::Field(path) => {
-                binder.assign_field(before, &Vec::from_iter(path.iter().map(normalize)), value, column)
+            Part::Subscripts(id) if let NodeKind::Subscripts(subscripts) = &tree[id].kind => {
+                let brackets = Bracket::list(subscripts, binder.expressions(tree, &tree[id].args[1..])?);
+                binder.exprs.assign_subscripted(before, brackets, value, column)
             }
+            Part::Field(mut id) => {
+                let mut path = Vec::new();
+                while let NodeKind::Field(field) = &tree[id].kind {
+                    path.insert(0, field);
+                    id = tree[id].args[0];
+                }
+                binder.exprs.assign_field(before, &path, value, column)
+            }
+            _ => binder.exprs.assign(value, column),
         }
     }
 }
 
 /// Finds a target in the underlying table. Each view on the way must grant `privilege` on the column.
-pub(super) fn resolve_target<'s>(
+pub(super) fn resolve_target(
+    tree: &Tree,
     written: &Written,
-    target: &'s TargetColumn,
+    id: NodeId,
     privilege: Privileges,
-) -> Result<ResolvedTarget<'s>, SqlError> {
-    let position = written.position(find_column(written.named(), &written.column_name(&target.name))?, privilege)?;
-    let part = match (&target.fields[..], &target.subscripts[..]) {
-        ([], []) => Part::Whole,
-        ([], subscripts) => Part::Subscripts(subscripts),
-        (fields, []) => Part::Field(fields),
-        _ => return Err(SqlError::unsupported("assignment to a subscript of a field")),
+) -> Result<ResolvedTarget, SqlError> {
+    let part = match tree[id].kind {
+        NodeKind::Subscripts(_) => Part::Subscripts(id),
+        NodeKind::Field(_) => Part::Field(id),
+        _ => Part::Whole,
     };
-    Ok((position, part))
+    let column = tree.assigned_column(id).ok_or_else(|| missing("column"))?;
+    Ok((written.position(written.named_position(column.column)?, privilege)?, part))
 }

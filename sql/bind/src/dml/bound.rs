@@ -10,7 +10,7 @@ use sql_types::Field;
 use super::assignment::Assignments;
 use super::row_exprs::RowExprs;
 use super::rules::{BoundRowCheck, BoundRules};
-use crate::binder::ColumnInfo;
+use crate::expressions::columns::ColumnInfo;
 use crate::tree::{ColumnId, Columns, Expr, Rel};
 
 /// A bound INSERT, UPDATE, DELETE or MERGE.

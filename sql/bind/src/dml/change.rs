@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::{SetClause, Tree, Write};
 use sql_catalog::{Command, Privileges, Table};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
-use sql_parser::dml::{Assignment, RowSelection, Write};
 
 use super::assignment::Assignments;
 use super::bound::{BoundAction, BoundChange, BoundQuery, BoundWrite, CurrentOf};
 use super::rules::BoundRules;
-use super::target::{Target, include_descendants, select_if, written};
-use crate::binder::{Binder, Clause, Written, normalize};
+use super::target::{Target, include_descendants, named_relation, select_if, written};
+use crate::binder::{Binder, Written};
+use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Columns, Comparison, Expr, JoinKind, Op};
 
 impl BoundChange {
@@ -50,27 +51,28 @@ impl BoundChange {
 
 /// Binds an UPDATE, or a DELETE if there is no SET clause.
 pub(super) fn bind(
+    tree: &Tree,
     write: &Write,
-    set: Option<&[Assignment]>,
-    rows: &RowSelection,
+    set: Option<&[SetClause]>,
     binder: &mut Binder<'_>,
 ) -> Result<BoundWrite, SqlError> {
     let command = if set.is_some() { Command::Update } else { Command::Delete };
-    let mut named = written(&write.table, command, binder)?;
-    let is_only = binder.writes_only(&named, write.is_only)?;
+    let (relation, is_only) = named_relation(tree, write, binder)?;
+    let mut named = written(&relation, command, binder)?;
+    let is_only = binder.writes_only(&named, is_only)?;
     include_descendants(&mut named, is_only, binder);
-    let target = Target::scan(&named, write.alias.as_ref(), binder)?;
+    let target = Target::scan(&named, write.target, binder)?;
     let key = target.identifying_columns();
     let is_view = target.written.named().is_plain_view();
-    let others = (!rows.from.is_empty()).then(|| binder.sources_beside_target(&rows.from)).transpose()?;
-    if is_view && rows.cursor.is_some() {
+    let others = (!write.from.is_empty()).then(|| binder.sources(tree, &write.from)).transpose()?;
+    if is_view && write.cursor.is_some() {
         return Err(SqlError::unsupported("WHERE CURRENT OF on a view"));
     }
 
-    let conditions = binder.conditions(rows.condition.as_deref(), Clause::Row("WHERE"))?;
+    let conditions = binder.conditions(tree, write.filter, Clause::Row("WHERE"))?;
     let (assignments, values) =
-        Assignments::bind(set.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
-    let returning = target.returning(write.returning.as_deref(), binder)?;
+        Assignments::bind(tree, set.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
+    let returning = target.returning(tree, write, binder)?;
     let mut change = Box::new(BoundChange::bind_checked(&target.written, set.map(|_| assignments), binder)?);
 
     let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
@@ -94,10 +96,10 @@ pub(super) fn bind(
         rel = rel.join(JoinKind::Inner, others, Vec::new());
     }
     rel = rel.filter(conditions);
-    let current_of = rows.cursor.as_ref().map(|name| CurrentOf {
-        cursor: normalize(name),
-        variable: binder.cursor_variable(&normalize(name)),
-        own_params: binder.params.len(),
+    let current_of = write.cursor.as_ref().map(|name| CurrentOf {
+        cursor: name.clone(),
+        variable: binder.cursor_variable(name),
+        own_params: binder.exprs.params.len(),
     });
     if let Some(current_of) = &current_of {
         rel = rel.filter(key_equals_params(&written, &key, current_of.own_params, binder));
@@ -106,9 +108,9 @@ pub(super) fn bind(
     let key = key.into_iter().map(|id| binder.column(id));
     let returned = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
     let outputs = key.chain(values).chain(returned).collect();
-    let source = BoundQuery { rel, outputs, columns: binder.columns.clone() };
+    let source = BoundQuery { rel, outputs, columns: binder.exprs.columns.clone() };
 
-    let is_only_table = rows.from.is_empty()
+    let is_only_table = write.from.is_empty()
         && !is_view
         && written.hierarchy.is_none()
         && !binder.has_steps

@@ -1,30 +1,38 @@
 //! ON CONFLICT: arbiter inference and DO UPDATE.
 
+use sql_catalog::definition::{ConflictClause, Constant, NodeId, NodeKind, RangeId, Tree};
 use sql_catalog::{Command, IndexDescriptor, Privileges};
 use sql_error::{SqlError, code};
-use sql_parser::dml::{ConflictTarget, ConflictUpdate, OnConflict};
-use sqlparser::ast;
 
-use super::assignment::{Assignments, find_column};
+use super::assignment::Assignments;
 use super::bound::{BoundChange, BoundConflict, BoundConflictUpdate};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRowCheck;
 use super::target::Target;
-use crate::binder::{Binder, Clause};
+use crate::binder::Binder;
+use crate::errors::missing_constraint;
+use crate::expressions::columns::Clause;
 use crate::tree::{Columns, Expr, Node};
 
-pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>) -> Result<BoundConflict, SqlError> {
+pub(super) fn bind(
+    tree: &Tree,
+    clause: &ConflictClause,
+    target: &Target,
+    range: RangeId,
+    binder: &mut Binder<'_>,
+) -> Result<BoundConflict, SqlError> {
     let table = target.written.table();
     if table.is_plain_view() {
         return Err(SqlError::unsupported("ON CONFLICT with an INSTEAD OF trigger"));
     }
 
     let mut used = Columns::new();
-    let named = clause.target.as_ref();
+    let (has_target, updates) =
+        (clause.constraint.is_some() || !clause.elements.is_empty(), !clause.assignments.is_empty());
     let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
-    let arbiters = match find_arbiters(named, target, &mut used, binder) {
+    let arbiters = match find_arbiters(tree, clause, target, &mut used, binder) {
         Err(_) if has_legacy_index => {
-            binder.as_legacy_index(|binder| find_arbiters(named, target, &mut used, binder))?
+            binder.as_legacy_index(|binder| find_arbiters(tree, clause, target, &mut used, binder))?
         }
         found => found?,
     };
@@ -32,38 +40,36 @@ pub(super) fn bind(clause: &OnConflict, target: &Target, binder: &mut Binder<'_>
         let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
-    if named.is_some() {
+    if has_target {
         let positions = arbiters.iter().flat_map(|index| table.declared_positions(index));
         used.extend(positions.filter(|at| !table.columns[*at].hidden).map(|at| target.row.columns[at]));
     }
 
-    if clause.update.is_some() && named.is_none() {
+    if updates && !has_target {
         return Err(SqlError::syntax("ON CONFLICT DO UPDATE requires inference specification or constraint name"));
     }
-    if clause.update.is_some() && arbiters.iter().any(|index| index.exclusion.is_some()) {
+    if updates && arbiters.iter().any(|index| index.exclusion.is_some()) {
         let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
     }
-    let update = clause.update.as_ref().map(|update| bind_update(update, target, &mut used, binder)).transpose()?;
+    let update =
+        updates.then(|| bind_update(tree, clause, target, RangeId(range.0 + 1), &mut used, binder)).transpose()?;
 
     let arbiters = arbiters.iter().map(|index| index.id).collect();
-    Ok(BoundConflict {
-        arbiters,
-        uses_all_indexes: named.is_none(),
-        update,
-        reads_table: target.require_reading(&used)?,
-    })
+    Ok(BoundConflict { arbiters, uses_all_indexes: !has_target, update, reads_table: target.require_reading(&used)? })
 }
 
 fn bind_update(
-    update: &ConflictUpdate,
+    tree: &Tree,
+    clause: &ConflictClause,
     Target { written, row, .. }: &Target,
+    excluded: RangeId,
     used: &mut Columns,
     binder: &mut Binder<'_>,
 ) -> Result<Box<BoundConflictUpdate>, SqlError> {
-    let excluded = Target::add(written, Some(&ast::Ident::new("excluded")), binder)?;
-    let (assignments, values) = Assignments::bind(&update.assignments, written, &row.columns, binder)?;
-    let conditions = binder.conditions(update.condition.as_ref(), Clause::Row("WHERE"))?;
+    let excluded = Target::add(written, excluded, binder)?;
+    let (assignments, values) = Assignments::bind(tree, &clause.assignments, written, &row.columns, binder)?;
+    let conditions = binder.conditions(tree, clause.filter, Clause::Row("WHERE"))?;
     used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
     excluded.require_reading(used)?;
 
@@ -81,7 +87,8 @@ fn bind_update(
 
 /// The indexes that the clause names or describes, or else all that can be violated. Adds the columns it reads to `used`.
 fn find_arbiters<'t>(
-    named: Option<&ConflictTarget>,
+    tree: &Tree,
+    ConflictClause { constraint, elements, predicate, .. }: &ConflictClause,
     Target { written, rel, row }: &'t Target,
     used: &mut Columns,
     binder: &mut Binder<'_>,
@@ -91,32 +98,31 @@ fn find_arbiters<'t>(
     let catalog = binder.context.catalog;
     let candidates = candidates.filter(|index| catalog.is_index_valid(table, index));
     let mut candidates = candidates.filter(|index| index.unique || index.exclusion.is_some());
-    let (elements, predicate) = match named {
-        None => return Ok(candidates.collect()),
-        Some(ConflictTarget::Index { elements, predicate }) => (elements, predicate.as_deref()),
-        Some(ConflictTarget::Constraint(name)) => {
-            let name = written.constraint_name(name);
-            let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-            let found = candidates.find(|index| index.name == name);
-            return found.map(|index| vec![index]).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message));
-        }
-    };
+    if let Some(NodeKind::Constant(Constant::Object(id))) = constraint.map(|node| &tree[node].kind) {
+        let name = table.all_indexes().find(|index| index.id == *id).map_or("", |index| &index.name);
+        return candidates
+            .find(|index| index.id == *id)
+            .map(|index| vec![index])
+            .ok_or_else(|| missing_constraint(name, table));
+    }
+    if elements.is_empty() {
+        return Ok(candidates.collect());
+    }
 
-    let has_expressions = elements.iter().any(|element| !matches!(element, ast::Expr::Identifier(_)));
+    let has_expressions = elements.iter().any(|element| !matches!(tree[*element].kind, NodeKind::Column(_)));
     if written.named().is_plain_view() && (has_expressions || predicate.is_some()) {
         return Err(SqlError::unsupported("ON CONFLICT with an expression or a predicate on a view"));
     }
 
-    let bind_element = |element: &ast::Expr| match element {
-        ast::Expr::Identifier(name) => {
-            let position =
-                written.position(find_column(written.named(), &written.column_name(name))?, Privileges::SELECT)?;
+    let bind_element = |element: &NodeId| match tree[*element].kind {
+        NodeKind::Column(column) => {
+            let position = written.position(written.named_position(column.column)?, Privileges::SELECT)?;
             Ok(binder.column(row.columns[position]))
         }
-        expr => binder.in_clause(Clause::Plain("index expression"), |binder| binder.bind_resolved(expr)),
+        _ => binder.in_clause(Clause::Plain("index expression"), |binder| binder.typed_expression(tree, *element)),
     };
     let elements = elements.iter().map(bind_element).collect::<Result<Vec<Expr>, SqlError>>()?;
-    let predicate = binder.conditions(predicate, Clause::Plain("index predicate"))?;
+    let predicate = binder.conditions(tree, *predicate, Clause::Plain("index predicate"))?;
     used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
 
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };

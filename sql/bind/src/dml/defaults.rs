@@ -21,10 +21,10 @@ pub fn default_of(
     let binder = || Binder::new(FunctionContext { catalog, session }, "", &[]).for_stored_text();
     match (column.identity.and(column.sequence_id), &column.default) {
         _ if column.generated.is_some() => Ok(Expr::constant(Datum::Null, column.full_type())),
-        _ if column.is_row_id() => binder().call("unique_rowid", Vec::new()),
+        _ if column.is_row_id() => binder().exprs.call("unique_rowid", Vec::new()),
         (Some(sequence), _) => {
             let sequence = Expr::constant(Datum::Oid(sequence), PgType::Regclass);
-            binder().assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
+            binder().exprs.assign(Expr::new(Op::Effect(Effect::NextIdentity), vec![sequence], PgType::Int8), column)
         }
         (None, Some(default)) => binder().stored_assigned(default, column),
         (None, None) => binder().default_of_type(column),

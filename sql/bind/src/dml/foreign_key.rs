@@ -47,7 +47,7 @@ impl ForeignKeyQueries<'_> {
             conditions.push(self.equality(&binder, *place, [own, value])?);
         }
         conditions.extend(self.has_key(&outputs));
-        Ok(BoundQuery { rel: children.filter(conditions), outputs, columns: binder.columns })
+        Ok(BoundQuery { rel: children.filter(conditions), outputs, columns: binder.exprs.columns })
     }
 
     /// The same for many lists of parameters, which form the old transition table: `keys LEFT JOIN child`.
@@ -68,7 +68,7 @@ impl ForeignKeyQueries<'_> {
 
         let keys = Rel::leaf(Node::Supplied(Supplier::OldRows, "keys".to_owned(), ids));
         let rel = keys.join(JoinKind::Left, children.filter(self.has_key(&outputs)), on);
-        Ok(BoundQuery { rel, outputs, columns: binder.columns })
+        Ok(BoundQuery { rel, outputs, columns: binder.exprs.columns })
     }
 
     /// `SELECT FROM parent WHERE key = ($1, …)`.
@@ -84,7 +84,7 @@ impl ForeignKeyQueries<'_> {
             let value = Expr::new(Op::Param(place), Vec::new(), key.ty.clone());
             conditions.push(self.equality(&binder, place, [key, value])?);
         }
-        Ok(BoundQuery { rel: parents.filter(conditions), outputs: Vec::new(), columns: binder.columns })
+        Ok(BoundQuery { rel: parents.filter(conditions), outputs: Vec::new(), columns: binder.exprs.columns })
     }
 
     /// `SELECT key, parent.key FROM child LEFT JOIN parent`, or `SELECT key, NULL FROM child` unless it `joins`.
@@ -109,7 +109,7 @@ impl ForeignKeyQueries<'_> {
         }
 
         outputs.push(parent);
-        Ok(BoundQuery { rel, outputs, columns: binder.columns })
+        Ok(BoundQuery { rel, outputs, columns: binder.exprs.columns })
     }
 
     /// Whether all referencing values convert to the referenced types without loss, as the join of a validation needs.
@@ -148,14 +148,14 @@ impl ForeignKeyQueries<'_> {
 
     fn equality(&self, binder: &Binder<'_>, place: usize, operands: [Expr; 2]) -> Result<Expr> {
         let order = self.collators.get(place).copied().flatten().map(StringOrder::Strings);
-        let keys = operands.into_iter().map(|operand| binder.key_call(SORT_KEY, operand, order.clone()));
+        let keys = operands.into_iter().map(|operand| binder.exprs.key_call(SORT_KEY, operand, order.clone()));
         Ok(Expr::test(Op::Compare(Comparison::Equal), keys.collect::<Result<_>>()?))
     }
 }
 
 /// A table's own rows, and its columns with these IDs.
 fn scan(binder: &mut Binder<'_>, table: &Arc<Table>, ids: &[u32], uses_statistics: bool) -> Result<(Rel, Vec<Expr>)> {
-    let first = binder.columns.len();
+    let first = binder.exprs.columns.len();
     let mut scan = binder.plain_scan(table)?;
     scan.statistics.take_if(|_| !uses_statistics);
 

@@ -3,22 +3,23 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use sql_catalog::partition_dump::loading_root;
+use sql_catalog::definition::{Insertion, NodeId, Tree, Write};
 use sql_catalog::{ColumnDescriptor, Command, Privileges, Table};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::dml::{Insert, InsertColumns, TargetColumn, Write};
 use sql_types::Datum;
-use sqlparser::ast::{self, SetExpr};
+use sqlparser::ast;
 
-use super::assignment::{Part, ResolvedTarget, resolve_target};
+use super::assignment::{ResolvedTarget, resolve_target};
 use super::bound::{BoundAction, BoundNewRows, BoundQuery, BoundWrite};
 use super::conflict;
 use super::defaults::{default_of, refuse_generated};
 use super::row_exprs::RowExprs;
 use super::rules::BoundRules;
-use super::target::{Target, load_target, select_if, written};
-use crate::binder::{Binder, Clause, Query, Source, Written, is_bare, is_default};
+use super::target::{Target, loaded, named_relation, select_if, written};
+use crate::binder::{Binder, Query, Source, Written};
+use crate::errors::Result;
+use crate::expressions::columns::Clause;
 use crate::tree::{Expr, Node, Rel};
 
 impl BoundNewRows {
@@ -62,38 +63,45 @@ impl BoundNewRows {
 /// 0A000 if the condition needs more than the input row.
 pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Binder<'_>) -> Result<RowExprs, SqlError> {
     binder.add_table(table)?;
-    let conditions = binder.conditions(Some(condition), Clause::Plain("COPY FROM WHERE conditions"))?;
+    let conditions = binder.with_expression(condition, |binder, tree, root| {
+        binder.conditions(tree, Some(root), Clause::Plain("COPY FROM WHERE conditions"))
+    })?;
 
     let uses_generated = conditions[0].uses(|id| table.columns[id].generated.is_some());
-    if binder.calls_routines || !binder.params.is_empty() || uses_generated {
+    if binder.exprs.calls_routines || !binder.exprs.params.is_empty() || uses_generated {
         return Err(SqlError::unsupported("a routine, a parameter or a generated column in COPY … WHERE"));
     }
     Ok(RowExprs::new((0..table.columns.len()).collect(), conditions, &binder))
 }
 
-pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
-    let listed = dumped_columns(write, insert, binder)?;
-    let columns = listed.as_ref().unwrap_or(&insert.columns);
-    let written = match write.returning {
-        None => load_target(&write.table, columns.targets.len().saturating_sub(default_count(insert)), binder)?,
-        Some(_) => written(&write.table, Command::Insert, binder)?,
+pub(super) fn bind(
+    tree: &Tree,
+    write: &Write,
+    insertion: &Insertion,
+    binder: &mut Binder<'_>,
+) -> Result<BoundWrite, SqlError> {
+    let (named, _) = named_relation(tree, write, binder)?;
+    let names_constraint = insertion.conflict.as_ref().is_some_and(|clause| clause.constraint.is_some());
+    let written = if write.returning.is_some() || names_constraint {
+        written(&named, Command::Insert, binder)?
+    } else {
+        let defaults = insertion.rows.iter().map(|row| row.iter().filter(|value| value.is_none()).count()).max();
+        loaded(named, insertion.columns.len().saturating_sub(defaults.unwrap_or(0)), binder)?
     };
     let table = written.table().clone();
-    let mut input = match &insert.source {
-        Some(query) if !matches!(binder.source, Source::Pending) => Input::of_query(columns, &written, query, binder)?,
-        _ => Input::default(),
-    };
-    input.admit(columns, &written)?;
+
+    let mut input = Input::of_insertion(tree, insertion, &written, binder)?;
+    input.admit(insertion, &written)?;
 
     let (mut returning, mut conflict, mut reads_table) = (None, None, false);
-    if write.returning.is_some() || insert.on_conflict.is_some() {
-        let target = Target::add(&written, write.alias.as_ref(), binder)?;
-        returning = target.returning(write.returning.as_deref(), binder)?;
+    if write.returning.is_some() || insertion.conflict.is_some() {
+        let target = Target::add(&written, write.target, binder)?;
+        returning = target.returning(tree, write, binder)?;
         if let Some(returning) = &returning {
             reads_table = target.require_reading(&returning.used)?;
         }
-        if let Some(clause) = &insert.on_conflict {
-            reads_table |= conflict.insert(conflict::bind(clause, &target, binder)?).reads_table;
+        if let Some(clause) = &insertion.conflict {
+            reads_table |= conflict.insert(conflict::bind(tree, clause, &target, write.target, binder)?).reads_table;
         }
     }
 
@@ -107,32 +115,8 @@ pub(super) fn bind(write: &Write, insert: &Insert, binder: &mut Binder<'_>) -> R
         super::destinations::use_for_insert(hierarchy, &input.rel, &input.positions, &input.values, binder)?;
     }
 
-    let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.columns.clone() };
+    let source = BoundQuery { rel: input.rel, outputs: input.values, columns: binder.exprs.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Insert { new_rows, conflict }, returning })
-}
-
-/// The largest number of DEFAULT entries in a row of VALUES.
-fn default_count(insert: &Insert) -> usize {
-    let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body) else { return 0 };
-    values.rows.iter().map(|row| row.iter().filter(|value| is_default(value)).count()).max().unwrap_or(0)
-}
-
-/// The column list that a dump's INSERT into a partition implies, if it goes to a root, whose order may differ.
-fn dumped_columns(write: &Write, insert: &Insert, binder: &Binder<'_>) -> Result<Option<InsertColumns>, SqlError> {
-    if !insert.columns.targets.is_empty() || binder.is_in_definition() {
-        return Ok(None);
-    }
-    let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body) else { return Ok(None) };
-    let named = binder.find_target(&write.table)?;
-    if loading_root(binder.context.catalog, binder.context.session, &named).is_none() {
-        return Ok(None);
-    }
-
-    let width = values.rows.first().map_or(0, |row| row.len());
-    let names =
-        named.visible_positions.iter().take(width).map(|at| ast::Ident::with_quote('"', &named.columns[*at].name));
-    let targets = names.map(|name| TargetColumn { name, fields: Vec::new(), subscripts: Vec::new() }).collect();
-    Ok(Some(InsertColumns { targets, ..insert.columns.clone() }))
 }
 
 /// The rows that a statement supplies: `values` for the columns at `positions`.
@@ -146,50 +130,47 @@ pub(super) struct Input {
 }
 
 impl Input {
-    fn of_query(
-        columns: &InsertColumns,
+    fn of_insertion(
+        tree: &Tree,
+        insertion: &Insertion,
         written: &Written,
-        query: &ast::Query,
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
-        if let SetExpr::Values(values) = &*query.body
-            && query.with.is_none()
-            && is_bare(query)
-            && matches!(binder.source, Source::Inline)
-        {
-            let clause = if values.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
-            let values = binder.without_stars(values)?;
-            let rows = Vec::from_iter(values.rows.iter().map(|row| &row[..]));
-            return binder.nested(|binder| Self::of_values(columns, written, &rows, clause, binder));
-        }
+        let Query { rel, outputs } = match (insertion.query, binder.source) {
+            _ if !insertion.rows.is_empty() => {
+                let clause = if insertion.rows.len() == 1 { Clause::Sets("VALUES") } else { Clause::Row("VALUES") };
+                return binder.nested(|binder| Self::of_values(tree, insertion, written, clause, binder));
+            }
+            (Some(query), _) => binder.lower_query(tree, query)?,
+            (None, Source::Separate(supplied)) => binder.supplied_query(supplied)?,
+            (None, _) => return Ok(Input::default()),
+        };
 
-        let Query { rel, outputs } = binder.source_query(query)?;
         let mut input = Input { rel, ..Input::default() };
-        for (target, output) in resolve_targets(&columns.targets, written, outputs.len())?.into_iter().zip(outputs) {
-            input.push(target, output.expr, written.table(), binder)?;
+        for (target, output) in
+            resolve_targets(tree, &insertion.columns, written, outputs.len())?.into_iter().zip(outputs)
+        {
+            input.push(tree, target, output.expr, written.table(), binder)?;
         }
         Ok(input)
     }
 
     /// Unlike in a query, each value is cast to its column's type separately, and may be DEFAULT.
     pub fn of_values(
-        columns: &InsertColumns,
+        tree: &Tree,
+        insertion: &Insertion,
         written: &Written,
-        rows: &[&[ast::Expr]],
         clause: Clause,
         binder: &mut Binder<'_>,
     ) -> Result<Self, SqlError> {
-        let table = written.table();
-        let width = rows.first().map_or(0, |row| row.len());
-        if rows.iter().any(|row| row.len() != width) {
-            return Err(SqlError::syntax("VALUES lists must all be the same length"));
-        }
+        let (table, rows) = (written.table(), &insertion.rows);
+        let width = rows.first().map_or(0, Vec::len);
 
-        let is_given = |(index, (_, part)): &(usize, ResolvedTarget<'_>)| {
-            !part.is_whole() || !rows.iter().all(|row| is_default(&row[*index]))
+        let is_given = |(index, (_, part)): &(usize, ResolvedTarget)| {
+            !part.is_whole() || !rows.iter().all(|row| row[*index].is_none())
         };
         let (targets, defaulted): (Vec<_>, Vec<_>) =
-            resolve_targets(&columns.targets, written, width)?.into_iter().enumerate().partition(is_given);
+            resolve_targets(tree, &insertion.columns, written, width)?.into_iter().enumerate().partition(is_given);
         let defaulted = defaulted.into_iter().map(|(_, (position, _))| position).collect();
 
         let mut input = Input { defaulted, ..Input::default() };
@@ -198,9 +179,9 @@ impl Input {
             input.positions.clear();
             binder.in_clause(clause, |binder| {
                 targets.iter().try_for_each(|&(index, target @ (position, part))| {
-                    let value = match is_default(&row[index]) && part.is_whole() {
+                    let value = match row[index].is_none() && part.is_whole() {
                         // The value is discarded, so it must not advance the sequence.
-                        true if columns.overrides_user_value && table.columns[position].identity.is_some() => {
+                        true if insertion.overrides_user_value && table.columns[position].identity.is_some() => {
                             Expr::constant(Datum::Null, table.columns[position].full_type())
                         }
                         true => {
@@ -209,23 +190,26 @@ impl Input {
                             let column = of_view.map_or(&table.columns[position], |(_, column)| column);
                             default_of(column, binder.context.catalog, binder.context.session)?
                         }
-                        false => part.bind(&row[index], binder)?,
+                        false => part.bind(tree, row[index], binder)?,
                     };
-                    input.push(target, value, table, binder)
+                    input.push(tree, target, value, table, binder)
                 })
             })?;
             bound.push(std::mem::take(&mut input.values));
         }
 
-        (input.rel, input.values) =
-            if bound.len() == 1 { (binder.take_set_functions(), bound.remove(0)) } else { binder.rows(bound) };
+        (input.rel, input.values) = if bound.len() <= 1 {
+            (binder.take_set_functions(), bound.pop().unwrap_or_default())
+        } else {
+            binder.rows(bound)
+        };
         Ok(input)
     }
 
     /// Applies OVERRIDING, rejects values for generated columns, and checks the INSERT privilege on all target columns.
-    pub fn admit(&mut self, columns: &InsertColumns, written: &Written) -> Result<(), SqlError> {
+    pub fn admit(&mut self, insertion: &Insertion, written: &Written) -> Result<(), SqlError> {
         let table = written.table();
-        while columns.overrides_user_value
+        while insertion.overrides_user_value
             && let Some(at) = self.positions.iter().position(|position| table.columns[*position].identity.is_some())
         {
             self.defaulted.push(self.positions.remove(at));
@@ -233,7 +217,7 @@ impl Input {
         }
 
         for position in &self.positions {
-            refuse_generated(&table.columns[*position], columns.overrides_system_value)?;
+            refuse_generated(&table.columns[*position], insertion.overrides_system_value)?;
         }
         written.writer().require_on_columns(table, &self.targets(), Privileges::INSERT)
     }
@@ -256,19 +240,20 @@ impl Input {
     /// Adds the value of a target. Values for parts of one column are combined, starting from NULL.
     fn push(
         &mut self,
-        (position, part): ResolvedTarget<'_>,
+        tree: &Tree,
+        (position, part): ResolvedTarget,
         value: Expr,
         table: &Table,
         binder: &mut Binder<'_>,
     ) -> Result<(), SqlError> {
         let column = &table.columns[position];
         let value = if part.is_whole() {
-            binder.assign(value, column)?
+            binder.exprs.assign(value, column)?
         } else {
             let earlier = self.positions.iter().position(|earlier| *earlier == position);
             let before = earlier.map(|at| (self.positions.remove(at), self.values.remove(at)).1);
             let before = before.unwrap_or(Expr::constant(Datum::Null, column.full_type()));
-            part.assign(before, value, column, binder)?
+            part.assign(tree, [before, value], column, binder)?
         };
         self.values.push(value);
         self.positions.push(position);
@@ -277,16 +262,15 @@ impl Input {
 }
 
 /// The targets for rows of `width` values. A column may be named repeatedly only if each target is a part of it.
-fn resolve_targets<'s>(
-    names: &'s [TargetColumn],
+fn resolve_targets(
+    tree: &Tree,
+    columns: &[NodeId],
     written: &Written,
     width: usize,
-) -> Result<Vec<ResolvedTarget<'s>>, SqlError> {
-    let (table, mut targets) = (written.table(), Vec::<ResolvedTarget<'s>>::new());
-    let unnamed = written.named().visible_positions.iter().take(if names.is_empty() { width } else { 0 });
-    let unnamed = unnamed.map(|position| Ok((written.position(*position, Privileges::INSERT)?, Part::Whole)));
-    for target in names.iter().map(|name| resolve_target(written, name, Privileges::INSERT)).chain(unnamed) {
-        let (position, part) = target?;
+) -> Result<Vec<ResolvedTarget>, SqlError> {
+    let (table, mut targets) = (written.table(), Vec::<ResolvedTarget>::new());
+    for column in columns {
+        let (position, part) = resolve_target(tree, written, *column, Privileges::INSERT)?;
         let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
         if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
             let message = format!("column \"{}\" specified more than once", table.columns[position].name);

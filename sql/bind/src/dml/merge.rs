@@ -2,38 +2,48 @@
 
 use std::ops::Range;
 
+use sql_catalog::definition::{Tree, WhenClause, Write, WriteAction};
 use sql_catalog::{Command, Privileges};
-use sql_error::{SqlError, code};
-use sql_parser::dml::{self, Merge, MergeClause, Write};
+use sql_error::SqlError;
 use sql_types::{Datum, PgType};
-use sqlparser::ast;
 
 use super::assignment::Assignments;
 use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundWrite, MergeAction};
 use super::insert::Input;
 use super::rules::BoundRowCheck;
-use super::target::{Target, include_descendants, select_if, written_table};
-use crate::binder::{Binder, Clause, Written, normalize};
+use super::target::{Target, include_descendants, named_relation, select_if, written};
+use crate::binder::{Binder, Written};
+use crate::errors::Result;
+use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Expr, JoinKind, Op};
 
-pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Result<BoundWrite, SqlError> {
-    refuse_unreachable(&merge.clauses)?;
-    let mut written = written_table(&write.table, binder, |_| SqlError::unsupported("MERGE into a view"))?;
-    include_descendants(&mut written, write.is_only, binder);
+pub(super) fn bind(
+    tree: &Tree,
+    write: &Write,
+    when: &[WhenClause],
+    binder: &mut Binder<'_>,
+) -> Result<BoundWrite, SqlError> {
+    refuse_unreachable(when)?;
+    let (named, is_only) = named_relation(tree, write, binder)?;
+    if named.is_plain_view() {
+        return Err(SqlError::unsupported("MERGE into a view"));
+    }
+
+    let mut written = written(&named, Command::Insert, binder)?;
+    include_descendants(&mut written, is_only, binder);
     let table = written.table().clone();
-    let source = binder.source(&merge.source)?;
-    refuse_same_name(&write.alias.as_ref().map_or_else(|| table.name.clone(), normalize), &merge.source)?;
+    let source = binder.sources(tree, &write.from)?;
 
     // NOT MATCHED clauses cannot see the target, so they are bound before it enters the scope.
-    let (matched, unmatched): (Vec<_>, Vec<_>) = merge.clauses.iter().partition(|clause| clause.is_matched);
-    let bind = |clause| When::bind(clause, &written, &[], binder);
+    let (matched, unmatched): (Vec<_>, Vec<_>) = when.iter().partition(|clause| clause.is_matched);
+    let bind = |clause| When::bind(tree, clause, &written, &[], binder);
     let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
 
-    let target = Target::scan(&written, write.alias.as_ref(), binder)?;
+    let target = Target::scan(&written, write.target, binder)?;
     let key = Vec::from_iter(target.identifying_columns().into_iter().map(|id| binder.column(id)));
-    let on = binder.conditions(Some(&merge.on), Clause::Row("JOIN/ON"))?;
-    let bind = |clause| When::bind(clause, &written, &target.row.columns, binder);
+    let on = binder.conditions(tree, write.filter, Clause::Row("JOIN/ON"))?;
+    let bind = |clause| When::bind(tree, clause, &written, &target.row.columns, binder);
     clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
 
     let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
@@ -55,7 +65,7 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
     let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
     for (mut action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
         bind_policies(&mut action, &written, seen_by, binder)?;
-        let (is_chosen, first) = (binder.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
+        let (is_chosen, first) = (binder.exprs.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
         outputs.extend(values.into_iter().map(|value| {
             let (ty, null) = (value.ty.clone(), Expr::constant(Datum::Null, value.ty.clone()));
             Expr::new(Op::Case, vec![is_chosen.clone(), value, null], ty)
@@ -65,7 +75,7 @@ pub(super) fn bind(write: &Write, merge: &Merge, binder: &mut Binder<'_>) -> Res
     let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
     share_update_triggers(&mut actions, binder)?;
 
-    let source = BoundQuery { rel, outputs, columns: binder.columns.clone() };
+    let source = BoundQuery { rel, outputs, columns: binder.exprs.columns.clone() };
     Ok(BoundWrite { table, source, action: BoundAction::Merge(actions), returning: None })
 }
 
@@ -80,24 +90,25 @@ struct When {
 impl When {
     /// `old` are the columns of the target, if the clause sees it.
     fn bind(
-        clause: &MergeClause,
+        tree: &Tree,
+        clause: &WhenClause,
         written: &Written,
         old: &[ColumnId],
         binder: &mut Binder<'_>,
     ) -> Result<When, SqlError> {
-        let conditions = binder.conditions(clause.condition.as_ref(), Clause::Row("MERGE WHEN conditions"))?;
+        let conditions = binder.conditions(tree, clause.condition, Clause::Row("MERGE WHEN conditions"))?;
         let action = match &clause.action {
-            dml::MergeAction::DoNothing => None,
-            dml::MergeAction::Update(set) => {
-                let (assignments, values) = Assignments::bind(set, written, old, binder)?;
+            None | Some(WriteAction::Merge(_)) => None,
+            Some(WriteAction::Update(set)) => {
+                let (assignments, values) = Assignments::bind(tree, set, written, old, binder)?;
                 Some((MergeAction::Change(BoundChange::bind_checked(written, Some(assignments), binder)?), values))
             }
-            dml::MergeAction::Delete => {
+            Some(WriteAction::Delete) => {
                 Some((MergeAction::Change(BoundChange::bind_checked(written, None, binder)?), Vec::new()))
             }
-            dml::MergeAction::Insert(columns, values) => {
-                let mut input = Input::of_values(columns, written, &[&values[..]], Clause::Row("VALUES"), binder)?;
-                input.admit(columns, written)?;
+            Some(WriteAction::Insert(insertion)) => {
+                let mut input = Input::of_values(tree, insertion, written, Clause::Row("VALUES"), binder)?;
+                input.admit(insertion, written)?;
                 let new_rows = BoundNewRows::bind(written.table(), &input.positions, binder.context)?;
                 Some((MergeAction::Insert(new_rows), input.values))
             }
@@ -157,30 +168,10 @@ fn number(place: usize) -> Expr {
     Expr::constant(Datum::Int4(place as i32), PgType::Int4)
 }
 
-fn refuse_unreachable(clauses: &[MergeClause]) -> Result<(), SqlError> {
+fn refuse_unreachable(clauses: &[WhenClause]) -> Result<(), SqlError> {
     let is_last_of_kind = |at: usize| clauses[at + 1..].iter().all(|later| later.is_matched != clauses[at].is_matched);
     match (0..clauses.len()).all(|at| clauses[at].condition.is_some() || is_last_of_kind(at)) {
         true => Ok(()),
         false => Err(SqlError::syntax("unreachable WHEN clause specified after unconditional WHEN clause")),
     }
-}
-
-/// Unlike a FROM list, MERGE needs different names for its target and its source even if their schemas differ.
-fn refuse_same_name(target: &str, source: &ast::TableFactor) -> Result<(), SqlError> {
-    use ast::TableFactor::{Derived, Function, NestedJoin, Table};
-
-    let name = match source {
-        Table { alias: Some(alias), .. }
-        | Function { alias: Some(alias), .. }
-        | Derived { alias: Some(alias), .. }
-        | NestedJoin { alias: Some(alias), .. } => Some(&alias.name),
-        Table { name, .. } | Function { name, .. } => name.0.last().and_then(|part| part.as_ident()),
-        _ => None,
-    };
-
-    if name.is_some_and(|name| normalize(name) == target) {
-        return Err(SqlError::new(code::DUPLICATE_ALIAS, format!("name \"{target}\" specified more than once"))
-            .detail("The name is used both as MERGE target table and data source."));
-    }
-    Ok(())
 }

@@ -7,7 +7,8 @@ use sql_catalog::{ColumnDescriptor, PartitionBound, Table};
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 
-use crate::binder::{Binder, ColumnInfo};
+use crate::binder::Binder;
+use crate::expressions::columns::ColumnInfo;
 use crate::tree::{Expr, Node};
 
 /// The key of a partitioned table, for the rows of a table in the same tree.
@@ -55,7 +56,14 @@ impl BoundPartitionKey {
         inputs.retain(|(own, _)| {
             positions.contains(own) || expressions.iter().any(|(_, value)| value.uses(|id| id == *own))
         });
-        Ok(BoundPartitionKey { table: table.clone(), map, positions, expressions, columns: binder.columns, inputs })
+        Ok(BoundPartitionKey {
+            table: table.clone(),
+            map,
+            positions,
+            expressions,
+            columns: binder.exprs.columns,
+            inputs,
+        })
     }
 
     /// The keys of a partition's ancestors from the root down, each with the OID of the partition that it must select.

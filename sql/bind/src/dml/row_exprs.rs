@@ -1,6 +1,7 @@
 //! Expressions over a row that the executor supplies, rather than a query: defaults, checks, RETURNING.
 
-use crate::binder::{Binder, ColumnInfo};
+use crate::binder::Binder;
+use crate::expressions::columns::ColumnInfo;
 use crate::tree::{ColumnId, Expr, Traits};
 
 /// Computes one output row from each input row.
@@ -18,7 +19,7 @@ pub struct RowExprs {
 
 impl RowExprs {
     pub(super) fn new(inputs: Vec<ColumnId>, outputs: Vec<Expr>, binder: &Binder<'_>) -> Self {
-        RowExprs { inputs, computed: Vec::new(), outputs, columns: binder.columns.clone() }
+        RowExprs { inputs, computed: Vec::new(), outputs, columns: binder.exprs.columns.clone() }
     }
 
     /// Whether evaluation may change anything.

@@ -9,7 +9,8 @@ use sql_functions::FunctionContext;
 use super::partition_key::BoundPartitionKey;
 use super::row_exprs::RowExprs;
 use super::triggers::BoundTriggers;
-use crate::binder::{Binder, Clause, ColumnInfo, Written};
+use crate::binder::{Binder, Written};
+use crate::expressions::columns::{Clause, ColumnInfo};
 use crate::tree::{Effect, Expr, Node, Op, Traits};
 
 /// A table's rules for one statement. In its plain expressions, a column's ID is its position in the table.
@@ -108,8 +109,8 @@ impl BoundRules {
             }
         }
         rules.region_inputs = scan.generated_region.as_ref().map(|region| Vec::from_iter(region.columns()));
-        rules.columns.clone_from(&binder.columns);
-        binder.calls_routines = false;
+        rules.columns.clone_from(&binder.exprs.columns);
+        binder.exprs.calls_routines = false;
 
         let mut checks = Vec::from_iter(table.checks.iter().filter(|check| is_wanted(check)));
         checks.sort_by(|one, other| one.name.cmp(&other.name));
@@ -240,15 +241,16 @@ impl BoundRules {
             binder.stored_condition(&check.expression, "CHECK")
         })?;
 
-        let calls_session = std::mem::take(&mut binder.calls_routines) | std::mem::take(&mut binder.changes_settings);
+        let calls_session =
+            std::mem::take(&mut binder.exprs.calls_routines) | std::mem::take(&mut binder.exprs.changes_settings);
         let mut reads_sizes = false;
         condition
             .walk(&mut |part| reads_sizes |= matches!(part.op, Op::Effect(Effect::Size(_) | Effect::Statistic(_))));
 
-        if (calls_session || reads_sizes) && binder.params.is_empty() {
+        if (calls_session || reads_sizes) && binder.exprs.params.is_empty() {
             let columns = (0..self.table.columns.len()).collect();
             self.waiting_checks.push((check.name.clone(), RowExprs::new(columns, vec![condition], binder)));
-        } else if condition.traits.has(Traits::WAITS) || !binder.params.is_empty() {
+        } else if condition.traits.has(Traits::WAITS) || !binder.exprs.params.is_empty() {
             return Err(SqlError::unsupported("a parameter, a sequence or a sleep in a check constraint"));
         } else {
             self.checks.push((check.name.clone(), condition));

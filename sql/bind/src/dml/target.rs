@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::{RangeId, RangeKind, Tree, Write};
 use sql_catalog::partition_dump::loading_root;
 use sql_catalog::{Command, Privileges, Table};
 use sql_error::SqlError;
@@ -10,7 +11,10 @@ use sqlparser::ast;
 
 use super::bound::{BoundChange, BoundReturning};
 use super::row_exprs::RowExprs;
-use crate::binder::{Binder, Clause, Written, WrittenRow, normalize};
+use crate::binder::{Binder, Written, WrittenRow};
+use crate::errors::missing;
+use crate::expressions::columns::{Clause, Output};
+use crate::names::find_target;
 use crate::tree::{ColumnId, Columns, Expr, Rel};
 
 /// The target relation, in the binder's scope.
@@ -22,14 +26,14 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn add(written: &Written, alias: Option<&ast::Ident>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        let (rel, row) = binder.add_written(written, alias.map(normalize).as_deref())?;
+    pub fn add(written: &Written, range: RangeId, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let (rel, row) = binder.add_written(written, range)?;
         Ok(Target { written: written.clone(), rel, row })
     }
 
     /// Like [`Target::add`], for a statement that looks for rows: those of the table's descendants are included.
-    pub fn scan(written: &Written, alias: Option<&ast::Ident>, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
-        let mut target = Target::add(written, alias, binder)?;
+    pub fn scan(written: &Written, range: RangeId, binder: &mut Binder<'_>) -> Result<Target, SqlError> {
+        let mut target = Target::add(written, range, binder)?;
         if let Some(hierarchy) = &written.hierarchy {
             target.rel = binder.scan_hierarchy(hierarchy, target.rel, &target.row.columns)?;
         }
@@ -62,12 +66,18 @@ impl Target {
 
     pub fn returning(
         &self,
-        items: Option<&[ast::SelectItem]>,
+        tree: &Tree,
+        write: &Write,
         binder: &mut Binder<'_>,
     ) -> Result<Option<BoundReturning>, SqlError> {
-        let Some(items) = items else { return Ok(None) };
-        let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| binder.outputs(items))?;
-        let outputs = binder.resolve_outputs(outputs)?;
+        let Some(items) = &write.returning else { return Ok(None) };
+        let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| {
+            items
+                .iter()
+                .map(|(name, value)| Ok(Output { name: name.clone(), expr: binder.expression(tree, *value)? }))
+                .collect()
+        })?;
+        let outputs = binder.exprs.resolve_outputs(outputs)?;
         let fields =
             outputs.iter().map(|output| Field { name: output.name.clone(), ty: output.expr.ty.clone() }).collect();
         let columns = binder.describe(&outputs);
@@ -84,16 +94,25 @@ impl Target {
     }
 }
 
-/// Resolves a statement's target, and records it as used.
-pub(super) fn written(name: &ast::ObjectName, command: Command, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
-    let named = binder.find_target(name)?;
-    use_target(name, &named, command, binder)
+/// The relation that a statement names as its target, and whether it does so with ONLY.
+pub(super) fn named_relation(tree: &Tree, write: &Write, binder: &Binder<'_>) -> Result<(Arc<Table>, bool), SqlError> {
+    match tree[write.target].kind {
+        RangeKind::Relation { id, is_only, .. } if let Some(table) = binder.context.catalog.table(id) => {
+            Ok((table.clone(), is_only))
+        }
+        _ => Err(missing("relation")),
+    }
 }
 
-/// The same for COPY or a plain INSERT with values for `given` columns. A dump's rows for a partition go to its
-/// [`loading_root`] instead, provided that the root's defaults, triggers, policies and privileges make no difference.
+/// Resolves the target of COPY with values for `given` columns.
 pub fn load_target(name: &ast::ObjectName, given: usize, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
-    let named = binder.find_target(name)?;
+    let named = find_target(binder.context.catalog, binder.context.session, name)?;
+    loaded(named, given, binder)
+}
+
+/// Like [`written`], for COPY or a plain INSERT. A dump's rows for a partition go to its
+/// [`loading_root`] instead, provided that the root's defaults, triggers, policies and privileges make no difference.
+pub(super) fn loaded(named: Arc<Table>, given: usize, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
     let root = loading_root(binder.context.catalog, binder.context.session, &named).filter(|root| {
         let stored = named.visible_positions.iter().filter(|at| named.columns[**at].generated.is_none());
         given == stored.count()
@@ -103,17 +122,14 @@ pub fn load_target(name: &ast::ObjectName, given: usize, binder: &mut Binder<'_>
                 !binder.roles().is_subject_to_policies(table) && table.triggers.iter().all(|own| own.is_for_each_row)
             })
     });
-    let target = root.cloned().unwrap_or(named);
-    use_target(name, &target, Command::Insert, binder)
+    let mut target = written(root.unwrap_or(&named), Command::Insert, binder)?;
+    target.listed = named;
+    Ok(target)
 }
 
-fn use_target(
-    name: &ast::ObjectName,
-    named: &Arc<Table>,
-    command: Command,
-    binder: &mut Binder<'_>,
-) -> Result<Written, SqlError> {
-    let mut written = binder.written(name, named, command)?;
+/// Finds where the rows of a command go, and records the relations as used.
+pub(super) fn written(named: &Arc<Table>, command: Command, binder: &mut Binder<'_>) -> Result<Written, SqlError> {
+    let mut written = binder.written(named, command)?;
     if command == Command::Insert && written.table().is_partitioned() {
         include_descendants(&mut written, false, binder);
     }
@@ -127,21 +143,6 @@ fn use_target(
 /// Makes the descendants of a statement's table targets too, unless it is named with ONLY.
 pub(super) fn include_descendants(written: &mut Written, is_only: bool, binder: &mut Binder<'_>) {
     written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
-}
-
-/// Resolves the target of a statement that does not accept views.
-///
-/// # Errors
-/// `refusal` of the name of a view; as [`crate::find_relation`]; 42809 for a materialized view.
-pub(super) fn written_table(
-    name: &ast::ObjectName,
-    binder: &mut Binder<'_>,
-    refusal: impl FnOnce(&str) -> SqlError,
-) -> Result<Written, SqlError> {
-    match binder.find_target(name)? {
-        view if view.is_plain_view() => Err(refusal(&view.name)),
-        _ => written(name, Command::Insert, binder),
-    }
 }
 
 /// The further commands whose policies apply to a statement that reads columns of its target.

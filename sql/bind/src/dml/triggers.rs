@@ -7,7 +7,8 @@ use sql_error::SqlError;
 use sql_functions::FunctionContext;
 
 use super::row_exprs::RowExprs;
-use crate::binder::{Binder, Clause};
+use crate::binder::Binder;
+use crate::expressions::columns::Clause;
 
 /// The triggers of one table that are enabled for one command.
 pub struct BoundTriggers {

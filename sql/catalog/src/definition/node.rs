@@ -68,7 +68,7 @@ pub enum NodeKind {
     /// `VALUE` in a domain constraint.
     #[serde(rename = "domain_value")]
     DomainValue,
-    /// The input of a routine at this index, from 0.
+    /// The variable of a routine at this index, from 0. Outside a routine, the statement's parameter.
     #[serde(rename = "parameter")]
     Parameter(usize),
     /// An explicit cast to the node's type.
@@ -381,6 +381,16 @@ pub enum FrameExclusion {
     /// `TIES`.
     #[serde(rename = "ties")]
     Ties,
+}
+
+impl Frame {
+    /// The offsets of its start and its end.
+    pub fn offsets(self) -> [Option<NodeId>; 2] {
+        [Some(self.start), self.end].map(|bound| match bound? {
+            FrameBound::Preceding(offset) | FrameBound::Following(offset) => offset,
+            FrameBound::CurrentRow => None,
+        })
+    }
 }
 
 impl Call {

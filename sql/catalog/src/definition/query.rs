@@ -62,7 +62,7 @@ pub enum Body {
     /// A parenthesized query that has some of the same clauses as the outer one.
     #[serde(rename = "nested")]
     Nested(QueryId),
-    /// A statement of a routine, or one of its WITH items, that modifies rows.
+    /// A statement, or one of its WITH items, that modifies rows.
     #[serde(rename = "write")]
     Write(Box<Write>),
 }
@@ -217,8 +217,8 @@ pub struct Lock {
     pub wait: LockWait,
 }
 
-/// A row lock mode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A row lock mode, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LockStrength {
     /// `FOR KEY SHARE`.
     #[serde(rename = "key_share")]
@@ -246,6 +246,25 @@ pub enum LockWait {
     /// `NOWAIT`.
     #[serde(rename = "no_wait")]
     NoWait,
+}
+
+impl Query {
+    /// Whether no clause follows its body.
+    pub fn is_bare(&self) -> bool {
+        self.order_by.is_empty() && self.limit.or(self.offset).is_none() && self.locks.is_empty()
+    }
+}
+
+impl LockStrength {
+    /// The words of its clause.
+    pub fn clause(self) -> &'static str {
+        match self {
+            LockStrength::KeyShare => "FOR KEY SHARE",
+            LockStrength::Share => "FOR SHARE",
+            LockStrength::NoKeyUpdate => "FOR NO KEY UPDATE",
+            LockStrength::Update => "FOR UPDATE",
+        }
+    }
 }
 
 impl From<Body> for Query {

@@ -61,9 +61,23 @@ pub enum Root {
 impl Tree {
     /// Appends a node.
     pub fn add(&mut self, kind: NodeKind, args: Vec<NodeId>, ty: impl Into<Type>) -> NodeId {
-        let ty = Type { fields: None, has_explicit_collation: false, hides_typmod: false, ..ty.into() };
-        self.nodes.push(Node { kind, args, ty });
+        self.nodes.push(Node { kind, args, ty: stored_type(ty.into()) });
         NodeId(self.nodes.len() - 1)
+    }
+
+    /// Changes the type of a node.
+    pub fn set_type(&mut self, id: NodeId, ty: Type) {
+        self.nodes[id.0].ty = stored_type(ty);
+    }
+
+    /// The column of an assignment's target, which may be a field or an element of it.
+    pub fn assigned_column(&self, mut target: NodeId) -> Option<ColumnRef> {
+        loop {
+            match self[target].kind {
+                NodeKind::Column(column) => return Some(column),
+                _ => target = *self[target].args.first()?,
+            }
+        }
     }
 
     /// The top node, unless this is a query.
@@ -189,4 +203,8 @@ fn supported_format<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D
         FORMAT => Ok(FORMAT),
         other => Err(serde::de::Error::custom(format!("expected definition format {FORMAT}, found {other}"))),
     }
+}
+
+fn stored_type(ty: Type) -> Type {
+    Type { fields: None, has_explicit_collation: false, hides_typmod: false, ..ty }
 }

@@ -1,6 +1,7 @@
-//! INSERT, UPDATE, DELETE and MERGE, in the body of a routine.
+//! INSERT, UPDATE, DELETE and MERGE.
 //!
-//! A target column is a column node of the written relation. A value of `None` stands for DEFAULT.
+//! A target column is a column node of the written relation. Since cluster version 6, it may be the operand of field or
+//! subscript nodes. A value of `None` stands for DEFAULT.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,9 @@ pub struct Write {
     /// The WHERE clause, or the ON clause of MERGE.
     #[serde(rename = "filter")]
     pub filter: Option<NodeId>,
+    /// The name after WHERE CURRENT OF. Needs cluster version 6.
+    #[serde(rename = "cursor", default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
     /// The command.
     #[serde(rename = "action")]
     pub action: WriteAction,
@@ -52,6 +56,9 @@ pub struct Insertion {
     /// `OVERRIDING SYSTEM VALUE`.
     #[serde(rename = "overrides_system_value")]
     pub overrides_system_value: bool,
+    /// `OVERRIDING USER VALUE`. Needs cluster version 6.
+    #[serde(rename = "overrides_user_value", default, skip_serializing_if = "std::ops::Not::not")]
+    pub overrides_user_value: bool,
     /// The rows of a plain VALUES list.
     #[serde(rename = "rows")]
     pub rows: Vec<Vec<Option<NodeId>>>,

@@ -25,7 +25,7 @@ impl Defaults {
                 || domains.next().is_some_and(|(_, domain)| domain.default.is_some());
 
             let value = has_default.then(|| default_of(column, context.catalog, context.session)).transpose()?;
-            let columns = Binder::new(context, "", &[]).columns;
+            let columns = Binder::new(context, "", &[]).exprs.columns;
             defaults.push(value.map(|value| Projection::new(Vec::new(), vec![value], &columns)));
         }
         Ok(Defaults(defaults))

@@ -21,10 +21,13 @@ pub(super) fn routine_checks(
     let mut binder = Binder::new(context, "", &[]);
     let mut outputs = Vec::new();
     for ty in positions.iter().map(|at| table.columns[*at].full_type()) {
-        let input = binder.unchecked_input(&ty);
-        outputs.push(binder.constrained(input, &ty)?);
+        let input = binder.exprs.unchecked_input(&ty);
+        outputs.push(binder.exprs.constrained(input, &ty)?);
     }
-    Ok(binder.calls_routines.then(|| Projection::new((0..positions.len()).collect(), outputs, &binder.columns)))
+    Ok(binder
+        .exprs
+        .calls_routines
+        .then(|| Projection::new((0..positions.len()).collect(), outputs, &binder.exprs.columns)))
 }
 
 /// The omitted columns that have such constraints and no default. PostgreSQL stores their nulls unchecked, so the checks

@@ -116,7 +116,8 @@ impl CopyIn {
         let omitted = OmittedDomains::bind(&table, &targets, running.functions())?;
         let new_rows = NewRows::bind(&table, &[&targets[..], &omitted.positions].concat(), running.functions())?;
         let mut binder = Binder::new(running.functions(), "", &[]);
-        let constraints = targets.iter().map(|at| binder.constraints_of(table.columns[*at].full_type().declared()));
+        let constraints =
+            targets.iter().map(|at| binder.exprs.constraints_of(table.columns[*at].full_type().declared()));
         let encoding = options.encoding.unwrap_or(running.view.types.style.encoding);
         let is_text = options.format != CopyFormat::Binary;
         let routine_checks = routine_checks(&table, &targets, running.functions())?;

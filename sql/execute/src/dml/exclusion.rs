@@ -73,10 +73,10 @@ impl<'r> ExclusionCheck<'r> {
             if index.nulls_not_distinct {
                 return Ok(Expr::test(
                     Op::Not,
-                    vec![Expr::test(Op::Distinct, binder.comparable("=", one, other)?.into())],
+                    vec![Expr::test(Op::Distinct, binder.exprs.comparable("=", one, other)?.into())],
                 ));
             }
-            let test = binder.operator(operator(place), one, other)?;
+            let test = binder.exprs.operator(operator(place), one, other)?;
             let message = || format!("operator {} is not a comparison", operator(place));
             if test.ty.base == PgType::Bool { Ok(test) } else { Err(SqlError::new(code::WRONG_OBJECT_TYPE, message())) }
         };

@@ -326,26 +326,33 @@ fn frame(scope: Scope<'_>, frame: Frame) -> String {
     }
 }
 
-fn field(scope: Scope<'_>, row: NodeId, field: &FieldRef) -> String {
-    let name = match field {
+pub(super) fn field_name(scope: Scope<'_>, field: &FieldRef) -> String {
+    match field {
         FieldRef::Anonymous(_, name) => quote_identifier(name),
         FieldRef::Declared(owner, id) => {
             let found = scope.context.catalog.declared_fields(*owner).into_iter().find(|(own, _)| own == id);
             found.map_or_else(|| MISSING.to_owned(), |(_, name)| quote_identifier(name))
         }
-    };
+    }
+}
 
+fn field(scope: Scope<'_>, row: NodeId, field: &FieldRef) -> String {
+    let name = field_name(scope, field);
     let is_chained = matches!(scope.tree[row].kind, NodeKind::Field(_) | NodeKind::Subscripts(_));
     format!("{}.{name}", parenthesize(!is_chained, expression(scope, row)))
 }
 
-fn subscripts(scope: Scope<'_>, args: &[NodeId], brackets: &[Subscript]) -> String {
+fn subscripts(scope: Scope<'_>, args: &[NodeId], list: &[Subscript]) -> String {
     let container = without_implicit_casts(scope.tree, args[0]);
     let is_chained = matches!(scope.tree[container].kind, NodeKind::Column(_) | NodeKind::Field(_));
-    let mut text = parenthesize(!is_chained, expression(scope, container));
+    parenthesize(!is_chained, expression(scope, container)) + &brackets(scope, list, &args[1..])
+}
+
+pub(super) fn brackets(scope: Scope<'_>, brackets: &[Subscript], bounds: &[NodeId]) -> String {
+    let mut text = String::new();
 
     let has_slice = brackets.iter().any(|bracket| *bracket != Subscript::Index);
-    let mut bounds = args[1..].iter().map(|id| uncast(scope, *id));
+    let mut bounds = bounds.iter().map(|id| uncast(scope, *id));
     let mut next = |is_present: bool| if is_present { bounds.next().unwrap_or_default() } else { String::new() };
     for bracket in brackets {
         text += &match *bracket {

@@ -6,7 +6,7 @@ use sql_catalog::definition::{
 };
 use sql_context::names::quote_identifier;
 
-use super::expression::{list_entry, uncast};
+use super::expression::{brackets, field_name, list_entry, uncast};
 use super::from;
 use super::layout::{QUERY_INDENT, comma_separated, parenthesize, when};
 use super::names::{MISSING, default_name};
@@ -29,14 +29,11 @@ pub(super) fn statement(outer: Scope<'_>, write: &Write) -> String {
             let conflict = rows.conflict.as_ref().map(|clause| conflict(scope, clause, write.target));
             format!(" INSERT INTO {target}{}{}", insertion(scope, rows), conflict.unwrap_or_default())
         }
-        WriteAction::Update(set) => format!(
-            " UPDATE {target} SET {}{}{}",
-            assignments(scope, set),
-            sources("FROM"),
-            clause(scope, "WHERE", write.filter)
-        ),
+        WriteAction::Update(set) => {
+            format!(" UPDATE {target} SET {}{}{}", assignments(scope, set), sources("FROM"), selection(scope, write))
+        }
         WriteAction::Delete => {
-            format!(" DELETE FROM {target}{}{}", sources("USING"), clause(scope, "WHERE", write.filter))
+            format!(" DELETE FROM {target}{}{}", sources("USING"), selection(scope, write))
         }
         WriteAction::Merge(clauses) => {
             let clauses = String::from_iter(clauses.iter().map(|clause| when_clause(scope, clause)));
@@ -73,8 +70,25 @@ fn column(scope: Scope<'_>, id: NodeId) -> Option<String> {
     Some(scope.names.column(column).map_or_else(|| MISSING.to_owned(), quote_identifier))
 }
 
+fn selection(scope: Scope<'_>, write: &Write) -> String {
+    match &write.cursor {
+        Some(cursor) => format!("{}WHERE CURRENT OF {}", scope.line(2), quote_identifier(cursor)),
+        None => clause(scope, "WHERE", write.filter),
+    }
+}
+
 fn columns(scope: Scope<'_>, ids: &[NodeId]) -> String {
-    comma_separated(ids.iter().filter_map(|id| column(scope, *id)))
+    comma_separated(ids.iter().map(|id| assigned(scope, *id)))
+}
+
+/// A target column, with its fields or subscripts.
+fn assigned(scope: Scope<'_>, id: NodeId) -> String {
+    let node = &scope.tree[id];
+    match &node.kind {
+        NodeKind::Field(field) => format!("{}.{}", assigned(scope, node.args[0]), field_name(scope, field)),
+        NodeKind::Subscripts(list) => assigned(scope, node.args[0]) + &brackets(scope, list, &node.args[1..]),
+        _ => column(scope, id).unwrap_or_else(|| MISSING.to_owned()),
+    }
 }
 
 fn value(scope: Scope<'_>, id: Option<NodeId>) -> String {
@@ -105,7 +119,8 @@ fn insertion(scope: Scope<'_>, insertion: &Insertion) -> String {
         None => format!("{}VALUES {}", scope.line(2), comma_separated(insertion.rows.iter().map(row))),
     };
     let names = parenthesize(!insertion.columns.is_empty(), columns(scope, &insertion.columns));
-    format!(" {names}{}{source}", when(insertion.overrides_system_value, " OVERRIDING SYSTEM VALUE"))
+    let system = when(insertion.overrides_system_value, " OVERRIDING SYSTEM VALUE");
+    format!(" {names}{system}{}{source}", when(insertion.overrides_user_value, " OVERRIDING USER VALUE"))
 }
 
 fn conflict(scope: Scope<'_>, conflict: &ConflictClause, target: RangeId) -> String {

@@ -15,7 +15,7 @@ use sql_types::{Datum, Type, parse_text};
 pub(super) fn error(context: &Context, arguments: &[Datum]) -> Result<Option<SqlError>, SqlError> {
     let ty = context.catalog.user_types().resolve(&named_type(context, &arguments[1])?)?;
     let functions = FunctionContext { catalog: &context.catalog, session: &context.session };
-    let constraints = Binder::new(functions, "", &[]).constraints_of(ty.declared())?;
+    let constraints = Binder::new(functions, "", &[]).exprs.constraints_of(ty.declared())?;
     if constraints.as_ref().is_some_and(|constraints| constraints.calls_routines()) {
         return Err(SqlError::unsupported("testing input for a domain whose constraints call user-defined functions"));
     }

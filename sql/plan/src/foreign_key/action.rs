@@ -40,13 +40,13 @@ fn new_values(key: &ForeignKeyQueries<'_>, action: ReferentialAction, set: &[usi
         let column = &key.table.columns[position];
         match action {
             ReferentialAction::SetDefault => default_of(column, key.context.catalog, key.context.session),
-            ReferentialAction::SetNull => binder.assign(Expr::constant(Datum::Null, PgType::Unknown), column),
-            _ => binder.assign(binder.column(*referenced), column),
+            ReferentialAction::SetNull => binder.exprs.assign(Expr::constant(Datum::Null, PgType::Unknown), column),
+            _ => binder.exprs.assign(binder.column(*referenced), column),
         }
     };
 
     let referenced = key.referenced.positions_of_ids(&key.descriptor.referenced_columns);
     let pairs = key.table.positions_of_ids(&key.descriptor.columns).into_iter().zip(&referenced);
     let values = pairs.filter(|(own, _)| set.contains(own)).map(value).collect::<Result<_, _>>()?;
-    Ok(Projection::new(referenced, values, &binder.columns))
+    Ok(Projection::new(referenced, values, &binder.exprs.columns))
 }

@@ -38,9 +38,9 @@ impl DomainChecks {
 
             for check in domain.checks.iter().filter(|check| table.stale_checks.contains(&check.id)) {
                 let mut binder = Binder::new(running.functions(), "", &[]);
-                binder.unchecked_input(&domain.over);
-                let condition = binder.domain_check(&check.expression, &domain.over)?;
-                let condition = Projection::new(vec![0], vec![condition], &binder.columns);
+                binder.exprs.unchecked_input(&domain.over);
+                let condition = binder.exprs.domain_check(&check.expression, &domain.over)?;
+                let condition = Projection::new(vec![0], vec![condition], &binder.exprs.columns);
                 bound.checks.push(DomainCheck { domain: id, name: check.name.clone(), condition });
             }
         }

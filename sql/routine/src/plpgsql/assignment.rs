@@ -276,7 +276,7 @@ impl<H: Host> Interpreter<'_, H> {
             Expr::constant(key, PgType::Text),
             Expr::constant(convert(&context, value, &ty, &PgType::Text.into())?, PgType::Text),
         ];
-        let map = evaluate(&context, |binder| binder.call("hstore_subscript_assign", args))?;
+        let map = evaluate(&context, |binder| binder.exprs.call("hstore_subscript_assign", args))?;
         self.assign(place, (map, PgType::Hstore.into()))
     }
 
@@ -301,6 +301,6 @@ impl<H: Host> Interpreter<'_, H> {
         let mut args =
             vec![Expr::constant(self.frame.read(&context, place)?, place.ty.base), Expr::constant(value, element)];
         args.extend(subscripts.iter().map(|subscript| Expr::constant(subscript.clone(), PgType::Int4)));
-        self.assign(place, (evaluate(&context, |binder| binder.call("[]=", args))?, place.ty.base.into()))
+        self.assign(place, (evaluate(&context, |binder| binder.exprs.call("[]=", args))?, place.ty.base.into()))
     }
 }

@@ -201,6 +201,8 @@ pub(crate) fn check_class_schemas(columns: &[ast::IndexColumn], context: &Contex
         if named.is_none() && schema != "pg_catalog" {
             return Err(SqlError::new(code::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
         }
+        context.catalog.require_qualifier_usage(&context.session, &parts)?;
+
         let schema_of = |class| context.extension_of_class(class).map(|extension| extension.schema_id);
         if !OperatorClass::all().any(|class| class.name == *name && schema_of(class) == named) {
             return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("operator class \"{class}\" does not exist")));

@@ -148,7 +148,7 @@ fn check_state(ddl: &Ddl<'_>, state: PgType, initial: Option<&str>, inputs: &[Pg
 
     let context = ddl.context();
     let ty = context.catalog.type_of(RoutineType::of(state))?;
-    Binder::new(functions(&context), "", &[]).initial_state(initial, &ty).map(drop)
+    Binder::new(functions(&context), "", &[]).exprs.initial_state(initial, &ty).map(drop)
 }
 
 fn final_modify(word: Option<&str>) -> Result<char, SqlError> {

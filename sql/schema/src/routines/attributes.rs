@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sql_bind::{Binder, name_parts, routine_type};
+use sql_bind::{name_parts, routine_type};
 use sql_catalog::pg_catalog::FunctionEntry;
 use sql_catalog::{BuiltIn, Extension, FIRST_USER_ID, Privileges};
 use sql_error::{SqlError, code};
@@ -114,7 +114,11 @@ pub(crate) fn require_callable(ddl: &Ddl<'_>, function: &FunctionEntry) -> Resul
 }
 
 pub(crate) fn check_implemented(function: &FunctionEntry) -> Result<(), SqlError> {
-    if function.id < FIRST_USER_ID && !Binder::can_call(function) { Err(unusable(&function.name)) } else { Ok(()) }
+    if function.id < FIRST_USER_ID && !sql_bind::ExprBuilder::can_call(function) {
+        Err(unusable(&function.name))
+    } else {
+        Ok(())
+    }
 }
 
 /// Requires EXECUTE on a built-in or user-defined function.

@@ -428,7 +428,7 @@ fn parameter_default(context: &Context, text: &str, ty: RoutineType) -> Result<S
 
     // Binding the stored form refuses the expressions that a call cannot evaluate.
     let default = StoredDefinition::from(default);
-    Binder::new(functions(context), "", &[]).parameter_default(&default, &ty)?;
+    Binder::new(functions(context), "", &[]).exprs.parameter_default(&default, &ty)?;
     Ok(default)
 }
 

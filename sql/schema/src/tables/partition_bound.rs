@@ -150,7 +150,7 @@ fn bind(
 
     let mut binder = Binder::new(functions(context), "", &[]);
     let value = binder.stored_assigned(&resolved.into(), column)?;
-    Ok(Projection::new(Vec::new(), vec![value], &binder.columns))
+    Ok(Projection::new(Vec::new(), vec![value], &binder.exprs.columns))
 }
 
 /// Validates the rows of the `attached` tables, and of the default partitions that they have `narrowed`.

@@ -157,9 +157,9 @@ async fn insert_rows_of_query(ddl: &mut Ddl<'_>, table: Arc<Table>) -> Result<u6
             .zip(&table.visible_positions)
             .map(|(output, position)| binder.as_view_column(output.expr, &table.columns[*position]))
             .collect::<Result<_, _>>()?;
-        let is_eager = binder.has_effects() || binder.changes_settings;
-        let calls_routines = binder.calls_routines || binder.changes_settings;
-        let Binder { columns, tables, .. } = binder;
+        let is_eager = binder.has_effects() || binder.exprs.changes_settings;
+        let calls_routines = binder.exprs.calls_routines || binder.exprs.changes_settings;
+        let (columns, tables) = (binder.exprs.columns, binder.tables);
         (QueryPlan::new(rel, outputs, columns), Vec::from_iter(tables), calls_routines, is_eager)
     };
 

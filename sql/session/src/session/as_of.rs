@@ -130,7 +130,7 @@ pub(super) fn bind(asked: &ast::Expr, binder: &mut Binder<'_>) -> Result<(Form, 
         };
         if let Some((form, ty)) = form {
             let argument = binder.bind(argument)?;
-            return Ok((form, binder.assign_to(argument, &ty.into(), || format!("argument of {name}"))?));
+            return Ok((form, binder.exprs.assign_to(argument, &ty.into(), || format!("argument of {name}"))?));
         }
     }
     Ok((Form::Exact, binder.bind_resolved(asked)?))

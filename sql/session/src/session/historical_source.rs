@@ -46,7 +46,7 @@ pub(super) async fn parameter_types(
     }
 
     let reader = session.open_reader(session.settings.base().clone(), session.source_time).await?;
-    bind(&reader, statement, given, |binder| binder.query(query).map(|_| binder.params.so_far()))
+    bind(&reader, statement, given, |binder| binder.query(query).map(|_| binder.exprs.params.so_far()))
 }
 
 /// Executes a statement. `described` is its plan without the source.
@@ -162,6 +162,5 @@ async fn create_table(
     host.source = Some(Arc::new(source));
 
     let mut ddl = sql_schema::Ddl::new(host, node, activity);
-    sql_schema::require_schema_usage(&mut ddl, &statement.kind).await?;
     super::done(Box::pin(sql_schema::execute(&mut ddl, statement, params)).await?)
 }

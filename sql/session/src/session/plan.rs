@@ -26,7 +26,7 @@ use sql_error::stack::{contained, with_room};
 use sql_execute::StepRows;
 use sql_execute::dml::program::WriteProgram;
 use sql_functions::FunctionContext;
-use sql_parser::dml::{Dml, Preparable};
+use sql_parser::dml::Preparable;
 use sql_parser::{
     CopySource, CopyStatement, CursorStatement, Explain, Explained, Statement, StatementKind, TableStatement,
 };
@@ -161,7 +161,7 @@ impl Planned {
         let values = request.values(context.session);
         let bind = |may_inline_subqueries| {
             let mut binder = Binder::of_statement(context, statement, given).with_variables(variables.as_deref());
-            binder.values = values;
+            binder.exprs.values = values;
             binder.may_inline_subqueries = may_inline_subqueries;
             binder.source = source_of(statement, source);
 
@@ -247,12 +247,12 @@ impl Planned {
             };
             let writes_only_temporary = written.peek().is_some() && written.all(is_temporary);
             let fires = |id: &u32| context.catalog.table(*id).is_some_and(|table| table.calls_routines());
-            let calls_routines = binder.calls_routines
+            let calls_routines = binder.exprs.calls_routines
                 || (!changed.is_empty() && binder.tables.iter().any(fires))
                 || matches!(**statement.kind, StatementKind::Do { .. } | StatementKind::Login);
-            let is_eager = binder.has_effects() || calls_routines || binder.changes_settings;
+            let is_eager = binder.has_effects() || calls_routines || binder.exprs.changes_settings;
             Ok(Planned {
-                _constants: constants.resize(binder.constant_growth_bytes()).map(|()| constants)?,
+                _constants: constants.resize(binder.exprs.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
                 has_inlined_subqueries: binder.has_inlined_subqueries,
@@ -261,7 +261,7 @@ impl Planned {
                     || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())
                     || plan.mutation().is_some_and(|write| !write.is_plain_insert()),
                 only_inserts: !is_eager && inserts_unread(&plan, &binder),
-                has_known_reads: matches!(plan, Plan::Rows(_)) && !is_eager && !binder.measures_relations,
+                has_known_reads: matches!(plan, Plan::Rows(_)) && !is_eager && !binder.exprs.measures_relations,
                 program: plan.program(),
                 plan,
                 source: None,
@@ -270,21 +270,21 @@ impl Planned {
                 writes_only_temporary,
                 is_eager,
                 calls_routines,
-                calls_session: calls_routines || binder.changes_settings,
+                calls_session: calls_routines || binder.exprs.changes_settings,
                 call_targets,
                 query_id: query_id(statement, &binder),
                 dependence: binder.dependence,
                 outline: None,
                 substituted: None,
                 used_variables: binder.used_variables,
-                params: binder.params.finish()?,
+                params: binder.exprs.params.finish()?,
                 columns,
                 past_reads: binder.past_reads,
                 tables: binder.tables.into_iter().collect(),
                 catalog_version,
                 statistics_version,
                 settings_version,
-                levels: levels + binder.view_levels,
+                levels: levels + binder.exprs.view_levels,
             })
         };
         contained(levels, || guarded(plan_statement))
@@ -361,7 +361,11 @@ fn plan(
     Ok(match statement {
         StatementKind::Empty => Some((Plan::Empty, None)),
         StatementKind::Sql(ast::Statement::Query(query)) => Some(plan_query(binder.source_query(query)?, binder)?),
-        StatementKind::Dml(dml) => Some(plan_dml(dml, binder)?),
+        StatementKind::Dml(dml) => Some(plan_dml(BoundStatement::bind(dml, binder)?, binder)?),
+        StatementKind::Stored { modifies_rows: false, .. } => {
+            Some(plan_query(binder.stored_query(statement)?, binder)?)
+        }
+        StatementKind::Stored { .. } => Some(plan_dml(BoundStatement::stored(statement, binder)?, binder)?),
         StatementKind::Sql(ast::Statement::Call(call)) => {
             let call = binder.procedure_call(call)?;
             *call_targets = Some(call.targets.clone());
@@ -435,7 +439,7 @@ fn bind_only(statement: &Preparable, binder: &mut Binder<'_>) -> Result<(), SqlE
 }
 
 fn plan_query(Query { rel, outputs }: Query, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
-    let outputs = binder.resolve_outputs(outputs)?;
+    let outputs = binder.exprs.resolve_outputs(outputs)?;
     let columns = binder.describe(&outputs);
     let outputs = outputs.into_iter().map(|output| output.expr);
 
@@ -444,25 +448,24 @@ fn plan_query(Query { rel, outputs }: Query, binder: &mut Binder<'_>) -> Result<
         true => (Rel::default(), outputs.map(|output| Expr::constant(Datum::Null, output.ty)).collect()),
         false => (rel, outputs.collect()),
     };
-    Ok((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns))), Some(columns)))
+    Ok((Plan::Rows(QueryPlan::new(rel, outputs, std::mem::take(&mut binder.exprs.columns))), Some(columns)))
 }
 
 fn plan_call(ProcedureCall { query, value, .. }: ProcedureCall, binder: &mut Binder<'_>) -> Described {
     let columns = (!query.outputs.is_empty()).then(|| binder.describe(&query.outputs));
     let outputs =
         if columns.is_some() { query.outputs.into_iter().map(|output| output.expr).collect() } else { vec![value] };
-    (Plan::Rows(QueryPlan::new(query.rel, outputs, std::mem::take(&mut binder.columns))), columns)
+    (Plan::Rows(QueryPlan::new(query.rel, outputs, std::mem::take(&mut binder.exprs.columns))), columns)
 }
 
-fn plan_dml(dml: &Dml, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
-    let statement = BoundStatement::bind(dml, binder)?;
+fn plan_dml(statement: BoundStatement, binder: &mut Binder<'_>) -> Result<Described, SqlError> {
     let columns = statement.columns.clone();
     let plan = QueryPlan::of_statement(statement);
     if plan.mutation().is_none() {
         return Ok((Plan::Rows(plan), columns));
     }
 
-    if binder.calls_routines {
+    if binder.exprs.calls_routines {
         calls::require_for_write(&plan, &binder.strict_roles())?;
     }
     Ok((Plan::Modify(plan), columns))

@@ -75,7 +75,6 @@ impl Session {
             self.audit.log_statement(self.settings.base(), statement);
         }
         properties.right.map_or(Ok(()), |right| rights::require(self, right))?;
-        sql_schema::require_schema_usage(&mut self.ddl(), &statement.kind).await?;
         match &**statement.kind {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
@@ -298,14 +297,14 @@ impl Session {
                 let mut binder = Binder::of_statement(running.functions(), statement, &[]);
                 let value = binder.bind(argument)?;
                 let ty = running.catalog.user_types().resolve(&(*ty).into())?;
-                let value = binder.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
+                let value = binder.exprs.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
 
                 // Sizes, sequences and the clock need the executor. Subqueries and routines are not supported here.
                 if !value.traits.has(Traits::WAITS) || value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES) {
                     values.push(value.eval(&running.eval_context())?);
                     continue;
                 }
-                Projection::new(Vec::new(), vec![value], &binder.columns)
+                Projection::new(Vec::new(), vec![value], &binder.exprs.columns)
             };
             values.extend(project(&projection, &running, vec![Vec::new()]).await?.into_iter().flatten());
         }

@@ -132,7 +132,7 @@ impl RowMapping {
                 (_, Some(Conversion { using: Some(using), .. })) => binder.stored_assigned(using, column)?,
                 (Some(position), Some(_)) => {
                     let old = binder.column(position);
-                    binder.assign(old, column)?
+                    binder.exprs.assign(old, column)?
                 }
                 (Some(position), None) => binder.column(position),
                 (None, _) => {
@@ -146,7 +146,7 @@ impl RowMapping {
         }
 
         let inputs = (0..source.columns.len()).collect();
-        Ok(RowExprs { inputs, computed: Vec::new(), outputs: values, columns: binder.columns })
+        Ok(RowExprs { inputs, computed: Vec::new(), outputs: values, columns: binder.exprs.columns })
     }
 }
 

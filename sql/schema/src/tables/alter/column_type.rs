@@ -162,7 +162,7 @@ fn resolve_conversion(
         let message = format!("{subject}column \"{}\" cannot be cast automatically to type {ty}", column.name);
         SqlError::new(code::DATATYPE_MISMATCH, message)
     };
-    binder.assign(value, column).map_err(|error| match (error.code, using) {
+    binder.exprs.assign(value, column).map_err(|error| match (error.code, using) {
         (code::DATATYPE_MISMATCH, Some(_)) => {
             cannot_cast("result of USING clause for ").hint("You might need to add an explicit cast.")
         }

@@ -126,9 +126,9 @@ pub(super) async fn alter_domain(
         require_execute(&ddl.context(), &domain.checks[place].expression)?;
         let condition = {
             let mut binder = Binder::new(context, "", &[]);
-            binder.unchecked_input(&domain.over);
-            let check = binder.domain_check(&domain.checks[place].expression, &domain.over)?;
-            Projection::new(vec![0], vec![check], &binder.columns)
+            binder.exprs.unchecked_input(&domain.over);
+            let check = binder.exprs.domain_check(&domain.checks[place].expression, &domain.over)?;
+            Projection::new(vec![0], vec![check], &binder.exprs.columns)
         };
         verify_stored(ddl, alteration, Some(&condition)).await?;
         domain.checks[place].not_valid = false;
@@ -219,7 +219,7 @@ async fn new_check(
     let expression: StoredDefinition =
         resolve_expression(&context, statement, condition, Site::DomainCheck(&domain.over))?.into();
     // Binding the stored form refuses the calls that a domain constraint cannot make.
-    let condition = Binder::new(functions(&context), "", &[]).domain_check(&expression, &domain.over)?;
+    let condition = Binder::new(functions(&context), "", &[]).exprs.domain_check(&expression, &domain.over)?;
     if condition.traits.has(Traits::EFFECTS) {
         ddl.node.cluster.require(ROUTINES_IN_CHECKS)?;
     }

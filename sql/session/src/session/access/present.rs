@@ -65,7 +65,7 @@ impl PolicyTester {
             let table = past.table(*table).ok_or_else(malformed)?;
             let condition = plan(&self.running, |mut binder| {
                 let (inputs, condition) = binder.read_policy(table, *role, row)?;
-                Ok(Projection::new(inputs, vec![condition], &binder.columns))
+                Ok(Projection::new(inputs, vec![condition], &binder.exprs.columns))
             })?;
             self.conditions.insert(policy, condition);
         }
@@ -177,7 +177,7 @@ async fn for_each_row(
             Compared::View(view) => binder.whole_view(view)?,
             Compared::Read(read) => binder.rows_for(read.role, read.table, read.is_only, &read.columns)?,
         };
-        Ok(QueryPlan::new(rel, outputs, binder.columns))
+        Ok(QueryPlan::new(rel, outputs, binder.exprs.columns))
     })?;
 
     let read = async {

@@ -32,11 +32,11 @@ impl CursorPlan {
         if !query.locks.is_empty() {
             check_may_lock(options)?;
         }
-        let outputs = binder.resolve_outputs(outputs)?;
+        let outputs = binder.exprs.resolve_outputs(outputs)?;
         let (columns, (targets, keys)) = (binder.describe(&outputs), targets_of(&rel, binder));
         let outputs = outputs.into_iter().map(|output| output.expr).chain(keys.into_iter().map(|id| binder.column(id)));
         let outputs = outputs.collect();
-        let query = QueryPlan::new(rel, outputs, std::mem::take(&mut binder.columns));
+        let query = QueryPlan::new(rel, outputs, std::mem::take(&mut binder.exprs.columns));
         Ok(CursorPlan { name: normalize(name), options, query, columns, targets })
     }
 }

@@ -130,7 +130,7 @@ pub(super) fn node_of(session: &Session) -> Arc<Node> {
 /// Binds a string literal or a parameter.
 pub(crate) fn bind_text(binder: &mut Binder<'_>, expr: &ast::Expr) -> Result<Expr, SqlError> {
     let bound = binder.bind(expr)?;
-    binder.assign_to(bound, &PgType::Text.into(), || "a URL or option".to_owned())
+    binder.exprs.assign_to(bound, &PgType::Text.into(), || "a URL or option".to_owned())
 }
 
 pub(super) fn evaluate_text(
