@@ -194,6 +194,21 @@ impl Statement {
             Kind::Sessions(statement) => of_sessions(*statement),
         }
     }
+
+    /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.
+    pub fn ends_transaction(&self) -> bool {
+        self.properties().control == Some(Control::End)
+    }
+
+    /// Whether it is SET TRANSACTION.
+    pub fn sets_transaction(&self) -> bool {
+        self.properties().control == Some(Control::SetModes)
+    }
+
+    /// Whether it is BEGIN or one of its kin.
+    pub fn begins_transaction(&self) -> bool {
+        self.properties().control == Some(Control::Begin)
+    }
 }
 
 fn controlling(control: Control) -> Properties<'static> {

@@ -11,7 +11,6 @@ use crate::annotations::Annotations;
 use crate::copy_statement::CopyStatement;
 use crate::cursor_statement::{CursorOptions, CursorStatement};
 use crate::dml::{Body, Command, Dml, Preparable};
-use crate::properties::Control;
 use crate::session_statement::{Execute, Explain, Set, TransactionMode};
 use crate::visit::{Step, walk};
 
@@ -334,21 +333,6 @@ impl Statement {
             },
             _ => None,
         }
-    }
-
-    /// Whether it may be executed in a failed transaction: COMMIT, ROLLBACK and their kin.
-    pub fn ends_transaction(&self) -> bool {
-        self.properties().control == Some(Control::End)
-    }
-
-    /// Whether it is SET TRANSACTION.
-    pub fn sets_transaction(&self) -> bool {
-        self.properties().control == Some(Control::SetModes)
-    }
-
-    /// Whether it is BEGIN or one of its kin.
-    pub fn begins_transaction(&self) -> bool {
-        self.properties().control == Some(Control::Begin)
     }
 
     /// Whether it is a query or DML by itself.
