@@ -102,7 +102,10 @@ fn table_part(context: &Context, table: &Table, part: Part) -> Option<ObjectIden
 
     Some(match part {
         Part::Whole => whole.clone(),
-        Part::RowType => sibling(("pg_type", PgType::row_of(table.id).oid()), "type", &table.name),
+        Part::RowType => {
+            let named = sibling(("pg_type", PgType::row_of(table.id).oid()), "type", &table.name);
+            ObjectIdentity { names: vec![whole.identity.clone()], ..named }
+        }
         Part::ArrayType => array_type(context, PgType::row_of(table.id))?,
         Part::Column(id) => column(id)?,
         Part::Default(id) => {

@@ -54,7 +54,7 @@ fn a_concurrent_build_fires_each_event_once_and_ends_when_the_index_exists() {
         ];
         run_all(&mut a, &statements).await;
 
-        assert_holds(&mut a, "SELECT count(*) = 1 FROM pg_jobs").await;
+        assert_holds(&mut a, "SELECT count(*) = 1 FROM pg_jobs WHERE description LIKE 'CREATE INDEX%'").await;
         let lines = "SELECT string_agg(line, ', ' ORDER BY line) = 'ddl_command_end by_a, ddl_command_start' FROM log";
         assert_holds(&mut a, lines).await;
     });

@@ -60,6 +60,11 @@ impl LargeObjectFunction {
         overloads.map(|&(_, arguments, result, function)| (arguments, result, function))
     }
 
+    /// The names by which they can be called.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        SIGNATURES.iter().map(|(name, ..)| *name).chain([Self::Comment.name()])
+    }
+
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
         SIGNATURES.iter().find(|(.., own)| *own == self).map_or("obj_description", |(name, ..)| name)

@@ -46,7 +46,7 @@ pub(super) fn describe(context: &Context, arguments: &[Datum]) -> Result<Datum, 
         _ if context.catalog.header(id).is_some_and(|object| object.kind.system_table == class) => {
             return Ok(optional(describe_object(context, ObjectAddress::whole(id))));
         }
-        _ if field(context, class, id, "oid").is_none() => return Ok(Datum::Null),
+        _ if class != "pg_largeobject" && field(context, class, id, "oid").is_none() => return Ok(Datum::Null),
         _ => return Err(SqlError::unsupported(format!("pg_describe_object of an object in {class}"))),
     };
     Ok(optional(rest.map(|rest| format!("{kind} {rest}"))))

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use sql_catalog::locks::LockReport;
 use sql_catalog::peer_message::{ClientReport, SessionReport};
 use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::{DdlEvent, EventTriggerDescriptor};
 use sql_catalog::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
@@ -40,6 +41,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "datlocprovider",
             "datallowconn",
             "datistemplate",
+            "dathasloginevt",
             "datconnlimit",
             "dattablespace",
             "datcollate",
@@ -59,6 +61,9 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             char(if database.locale.icu.is_some() { 'i' } else { 'c' }),
             Datum::Bool(!database.refuses_connections),
             Datum::Bool(database.is_template()),
+            Datum::Bool(
+                context.catalog.all(database.id).any(|own: &EventTriggerDescriptor| own.event == DdlEvent::Login),
+            ),
             Datum::Int4(database.connection_limit.map_or(-1, u32::cast_signed)),
             oid(DEFAULT_TABLESPACE),
             text(database.locale.collate.as_str()),

@@ -81,9 +81,9 @@ fn commands(
     }
 
     main.dedup();
-    main.sort_by_key(|(own, _)| {
-        ["CREATE INDEX", "ALTER TABLE", "CREATE EXTENSION"].iter().position(|late| late == own)
-    });
+    if tag == "CREATE TABLE" || tag == "CREATE EXTENSION" {
+        main.sort_by_key(|(own, _)| matches!(&**own, "ALTER TABLE" | "CREATE EXTENSION"));
+    }
     if main.is_empty() {
         main.extend(subject.map(|object| (tag.to_owned(), object)));
     }

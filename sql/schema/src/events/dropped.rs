@@ -31,7 +31,8 @@ pub(super) fn rows(record: &EventRecord, before: &Context, gone: &[ObjectAddress
         }
         let Some(found) = identify(before, *object).filter(|found| found.class != "pg_event_trigger") else { continue };
 
-        let is_original = record.drop_targets.contains(object) || !(is_part_of_dropped || dependent.contains(object));
+        let is_original = record.drop_targets.contains(object)
+            || !(is_part_of_dropped || dependent.contains(object) || normal.contains(object));
         let is_temporary = found.schema.as_deref() == Some("pg_temp");
         let texts = |all: &[String]| Datum::array(PgType::Text, all.iter().map(text).collect());
 
