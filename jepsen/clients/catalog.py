@@ -4,7 +4,7 @@ With a directory, it writes the rows of those that are taken, and of the functio
 
     catalog.py sql/catalog/src/pg_catalog/builtin
 
-Run that against PostgreSQL 15, and then against 18, for which it writes only the additional functions, aggregates and casts.
+Run that against PostgreSQL 15, and then against 18, for which it writes only the additional functions and aggregates.
 """
 
 import os
@@ -83,10 +83,7 @@ def write_all():
         "pg_amop": f"amopfamily {families} AND amopopr {known}",
     }
     if is_newer:
-        tables = {
-            "pg_cast": f"oid {among(taken['pg_cast'] - listed('pg_cast'))}",
-            "pg_aggregate": f"aggfnoid {among(taken['pg_proc'] - listed('pg_proc'))}",
-        }
+        tables = {"pg_aggregate": f"aggfnoid {among(taken['pg_proc'] - listed('pg_proc'))}"}
     named = taken["pg_proc"] | column(ours, "SELECT amhandler::oid FROM pg_am")
     named |= column(ours, "SELECT oid FROM pg_proc WHERE oid < 10000 AND prorettype = 2279")  # Trigger functions
     for table, condition in {**tables, "pg_range": "true"}.items():

@@ -1,6 +1,6 @@
 //! Random numbers and random elements of arrays.
 //!
-//! After `setseed`, all results but those of type `numeric` are the same as PostgreSQL's.
+//! After `setseed`, the numbers are the same as PostgreSQL's, except those of type `numeric`. As there, arrays ignore the seed.
 
 use PgType::{Float8, Int4, Int8};
 use sql_error::{SqlError, checkpoint, code};
@@ -57,12 +57,12 @@ fn fraction(call: &Call<'_>) -> f64 {
 }
 
 /// A number in `[0, largest]`. Rejecting larger draws avoids the bias of a remainder.
-fn up_to(call: &Call<'_>, largest: u64) -> u64 {
+fn up_to(largest: u64, bits: impl Fn() -> u64) -> u64 {
     if largest == 0 {
         return 0;
     }
     loop {
-        let drawn = bits(call) >> largest.leading_zeros();
+        let drawn = bits() >> largest.leading_zeros();
         if drawn <= largest {
             return drawn;
         }
@@ -74,7 +74,7 @@ fn integer(call: &Call<'_>, a: &[Datum]) -> Result {
     if low > high {
         return Err(empty_range());
     }
-    sql_storage::integer_datum(low.wrapping_add_unsigned(up_to(call, high.abs_diff(low))), call.result)
+    sql_storage::integer_datum(low.wrapping_add_unsigned(up_to(high.abs_diff(low), || bits(call))), call.result)
 }
 
 /// The result has the larger scale of its bounds.
@@ -114,7 +114,7 @@ fn normal(call: &Call<'_>, a: &[Datum]) -> Result {
 fn sample(call: &Call<'_>, length: usize, count: usize) -> Vec<usize> {
     let mut positions = Vec::from_iter(0..length);
     for at in checkpoint::each(0..count) {
-        positions.swap(at, at + up_to(call, (length - 1 - at) as u64) as usize);
+        positions.swap(at, at + up_to((length - 1 - at) as u64, || call.context.session.random.next_u64()) as usize);
     }
     positions.truncate(count);
     positions

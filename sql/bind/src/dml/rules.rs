@@ -243,11 +243,15 @@ impl BoundRules {
 
         let calls_session =
             std::mem::take(&mut binder.exprs.calls_routines) | std::mem::take(&mut binder.exprs.changes_settings);
-        let mut reads_sizes = false;
-        condition
-            .walk(&mut |part| reads_sizes |= matches!(part.op, Op::Effect(Effect::Size(_) | Effect::Statistic(_))));
+        let mut needs_executor = false;
+        condition.walk(&mut |part| {
+            needs_executor |= match &part.op {
+                Op::Call(function) => function.prints().is_some() || function.reads_view().is_some(),
+                op => matches!(op, Op::Effect(Effect::Size(_) | Effect::Statistic(_))),
+            }
+        });
 
-        if (calls_session || reads_sizes) && binder.exprs.params.is_empty() {
+        if (calls_session || needs_executor) && binder.exprs.params.is_empty() {
             let columns = (0..self.table.columns.len()).collect();
             self.waiting_checks.push((check.name.clone(), RowExprs::new(columns, vec![condition], binder)));
         } else if condition.traits.has(Traits::WAITS) || !binder.exprs.params.is_empty() {

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use sql_context::Row;
+use sql_context::{PostgresVersion, Row};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, TypeSettings, parse_text};
 
@@ -32,9 +32,8 @@ const FILES: [(&str, &str); 15] = [
     ("pg_type", include_str!("builtin/pg_type.tsv")),
 ];
 
-const NEWER_FILES: [(&str, &str); 3] = [
+const NEWER_FILES: [(&str, &str); 2] = [
     ("pg_aggregate", include_str!("builtin/pg_aggregate_18.tsv")),
-    ("pg_cast", include_str!("builtin/pg_cast_18.tsv")),
     ("pg_proc", include_str!("builtin/pg_proc_18.tsv")),
 ];
 
@@ -102,9 +101,9 @@ pub(super) fn function_name(oid: u32) -> Option<&'static str> {
 }
 
 /// The OID of the function of that name, possibly qualified; none if there is not exactly one.
-pub(super) fn function_id(name: &str) -> Option<u32> {
+pub(super) fn function_id(version: PostgresVersion, name: &str) -> Option<u32> {
     let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
-    let mut found = ROWS.get("pg_proc")?.iter().filter(|row| row[1].as_str() == Some(name));
+    let mut found = functions_named(version, name);
     let (first, second) = (found.next()?, found.next());
     if second.is_some() {
         return None;
@@ -118,9 +117,9 @@ pub(super) fn function_inputs(oid: u32) -> Option<Vec<u32>> {
 }
 
 /// The OID of the function of that name, possibly qualified, that takes these types.
-pub(super) fn function_taking(name: &str, types: &[u32]) -> Option<u32> {
+pub(super) fn function_taking(version: PostgresVersion, name: &str, types: &[u32]) -> Option<u32> {
     let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
-    let found = ROWS.get("pg_proc")?.iter().find(|row| row[1].as_str() == Some(name) && inputs(row) == types)?;
+    let found = functions_named(version, name).find(|row| inputs(row) == types)?;
     u32::try_from(found[0].as_i64()?).ok()
 }
 
@@ -172,6 +171,12 @@ pub fn operators() -> &'static [Operator] {
 pub(super) fn row_of(table: &str, oid: u32) -> Option<&'static Row> {
     let rows = ROWS.get(table)?;
     rows.binary_search_by_key(&Some(i64::from(oid)), |row| row[0].as_i64()).ok().map(|place| &rows[place])
+}
+
+/// The rows of `pg_proc` with this name that a version lists.
+fn functions_named(version: PostgresVersion, name: &str) -> impl Iterator<Item = &'static Row> {
+    let is_listed = move |row: &&Row| version > PostgresVersion::V15 || !is_newer(row[0].as_i64().unwrap_or(0) as u32);
+    ROWS["pg_proc"].iter().filter(move |row| row[1].as_str() == Some(name)).filter(is_listed)
 }
 
 fn inputs(function: &Row) -> Vec<u32> {

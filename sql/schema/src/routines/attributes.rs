@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sql_bind::{name_parts, routine_type};
-use sql_catalog::pg_catalog::FunctionEntry;
+use sql_catalog::pg_catalog::{FunctionEntry, Precedence, builtin};
 use sql_catalog::{BuiltIn, Extension, FIRST_USER_ID, Privileges};
 use sql_error::{SqlError, code};
 use sql_parser::{Attribute, AttributeValue};
@@ -75,21 +75,24 @@ pub(crate) fn parse_flag(key: &str, text: &str) -> Result<bool, SqlError> {
     }
 }
 
-/// The plain functions that a name may mean. A built-in one hides others with the same inputs.
+/// The plain functions that a name may mean. A built-in one hides others with the same inputs, unless they override it.
 pub(crate) fn functions_named(ddl: &mut Ddl<'_>, name: &ObjectName) -> Result<Vec<FunctionEntry>, SqlError> {
     let mut qualifier = name_parts(name)?;
     let own = qualifier.pop().unwrap_or_default();
     let is_in_catalog = qualifier.last().is_none_or(|schema| schema == "pg_catalog");
     let mut found = if is_in_catalog { FunctionEntry::built_in(&own) } else { Vec::new() };
+    found.retain(|function| !builtin::is_newer(function.id) || sql_bind::ExprBuilder::can_call(function));
+    let built_in = found.clone();
 
     let schemas = routine_schemas(ddl, qualifier.pop())?;
     let catalog = ddl.catalog();
     for routine in catalog.routines_named(&schemas, &own) {
         let function = FunctionEntry::of_routine(routine);
         let fits = |other: &FunctionEntry| sql_functions::Polymorphism::fits(&other.inputs, &function.inputs);
-        let yields = is_in_catalog
-            && ddl.context().yields_to_built_in(routine)
-            && FunctionEntry::built_in(&own).iter().any(fits);
+        let yields = ddl.context().yields_to_built_in(routine) && built_in.iter().any(fits);
+        if !yields && ddl.context().precedence(routine, &function.inputs, None) == Precedence::Overrides {
+            found.retain(|earlier| earlier.id >= FIRST_USER_ID || earlier.inputs != function.inputs);
+        }
         if !yields && found.iter().all(|earlier| earlier.inputs != function.inputs) {
             found.push(function);
         }
