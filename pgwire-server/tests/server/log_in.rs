@@ -52,6 +52,14 @@ async fn attempt(node: &Node, database: &str, user: &str, password: &str) -> Str
     }
 }
 
+async fn system_user(node: &Node, user: &str, password: &str) -> Result<Option<String>> {
+    let mut config = tokio_postgres::Config::new();
+    config.host("127.0.0.1").port(node.sql_port).dbname("postgres").user(user).password(password);
+    let (client, connection) = config.connect(tokio_postgres::NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client.query_one("SELECT system_user", &[]).await?.get(0))
+}
+
 /// Sends a startup packet and password messages without waiting for answers. Returns all that the node sends.
 async fn exchange(node: &Node, user: &str, messages: &[&[u8]]) -> Result<String> {
     let framed = |body: &[u8]| [&(body.len() as u32 + 4).to_be_bytes()[..], body].concat();
@@ -72,6 +80,8 @@ async fn exchange(node: &Node, user: &str, messages: &[&[u8]]) -> Result<String>
 #[tokio::test]
 async fn tokens_and_repeated_failures() -> Result<()> {
     let (_home, node, issuer) = start().await?;
+    assert_eq!(system_user(&node, "postgres", "").await?, None);
+    assert_eq!(system_user(&node, "bob", "right").await?.as_deref(), Some("password:bob"));
     claims_decide(&node, &issuer).await;
     signatures_decide(&node, &issuer).await?;
     oauthbearer_names_the_issuer_and_takes_its_token(&node, &issuer).await?;

@@ -339,7 +339,9 @@ impl Names for Context {
     fn function_oid(&self, name: &str) -> Option<u32> {
         match self.routines_called(name)[..] {
             [only] if built_in_name(name).is_none() || !self.yields_to_built_in(only) => Some(only.id),
-            _ => built_in_name(name).and_then(|name| function_id(self.version(), &name)).or_else(|| self.find_member(name, None)),
+            _ => built_in_name(name)
+                .and_then(|name| function_id(self.version(), &name))
+                .or_else(|| self.find_member(name, None)),
         }
     }
 
@@ -348,8 +350,10 @@ impl Names for Context {
     }
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
-        let built_in =
-            || self.read_signature(signature).and_then(|(name, types)| function_taking(self.version(), &built_in_name(name)?, &types));
+        let built_in = || {
+            self.read_signature(signature)
+                .and_then(|(name, types)| function_taking(self.version(), &built_in_name(name)?, &types))
+        };
         let member = || self.read_signature(signature).and_then(|(name, types)| self.find_member(name, Some(&types)));
         self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in).or_else(member)
     }

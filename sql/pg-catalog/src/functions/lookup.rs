@@ -2,7 +2,7 @@
 
 use sql_catalog::pg_catalog::{Context, SystemTable, layout, oid_argument};
 use sql_context::Row;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_types::Datum;
 
 use crate::Selection;
@@ -58,7 +58,9 @@ impl Entry {
 pub(super) fn class(arguments: &[Datum]) -> Result<&'static str, SqlError> {
     let id = oid_argument(arguments, 0).unwrap_or(0);
     let table = layout::table_by_oid(id).filter(|table| table.position("oid").is_some());
-    table.map(|table| table.name).ok_or_else(|| SqlError::new("XX000", format!("unrecognized object class: {id}")))
+    table
+        .map(|table| table.name)
+        .ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("unrecognized object class: {id}")))
 }
 
 /// `pg_get_acl`.
