@@ -14,16 +14,24 @@ use super::drivers;
 /// How long one client may take.
 const PATIENCE: Duration = Duration::from_secs(240);
 
+/// The clients that read the catalogs, which run once more under `postgresql_version = 18`.
+const CATALOG_READERS: [&str; 7] = ["alembic", "django", "knex", "pgcli", "sequelize", "sqlalchemy", "typeorm"];
+
 /// Runs all of them, or the one that is named.
 pub(super) async fn check(cluster: &mut Cluster, only: Option<&str>) -> Result<String> {
     let postgres = start_postgres(cluster, "clients").await?;
     let (ours, theirs) = (cluster.node(1).ports().sql, postgres.port());
     let (mut passed, mut failed) = (Vec::new(), Vec::new());
     for (name, file) in files()?.into_iter().filter(|(name, _)| only.is_none_or(|only| only == name)) {
-        run(&name, &file, theirs, theirs).await.with_context(|| format!("{name} fails on PostgreSQL"))?;
-        match run(&name, &file, ours, theirs).await {
+        run(&name, &file, theirs, theirs, None).await.with_context(|| format!("{name} fails on PostgreSQL"))?;
+        match run(&name, &file, ours, theirs, None).await {
             Ok(version) => passed.push(format!("{name} {version}")),
             Err(error) => failed.push(format!("{name}: {error:#}")),
+        }
+        if CATALOG_READERS.contains(&name.as_str())
+            && let Err(error) = run(&name, &file, ours, theirs, Some(18)).await
+        {
+            failed.push(format!("{name} under version 18: {error:#}"));
         }
     }
     postgres.stop().await;
@@ -52,9 +60,15 @@ fn files() -> Result<Vec<(String, PathBuf)>> {
 }
 
 /// Runs a client in a new database of the server at a port. Answers the last line that it prints.
-async fn run(name: &str, file: &Path, port: u16, postgres_port: u16) -> Result<String> {
-    let (database, directory) = (format!("client_{}", name.replace('-', "_")), tempfile::tempdir()?);
-    connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
+async fn run(name: &str, file: &Path, port: u16, postgres_port: u16, reported_version: Option<u32>) -> Result<String> {
+    let suffix = reported_version.map(|version| format!("_{version}")).unwrap_or_default();
+    let (database, directory) = (format!("client_{}{suffix}", name.replace('-', "_")), tempfile::tempdir()?);
+    let admin = connect(port).await?;
+    admin.batch_execute(&format!("CREATE DATABASE {database}")).await?;
+    if let Some(version) = reported_version {
+        admin.batch_execute(&format!("ALTER DATABASE {database} SET postgresql_version = {version}")).await?;
+    }
+
     let mut command = interpreter(file)?;
     command.arg(file).current_dir(&directory).stdin(Stdio::null());
     command.envs([("PGHOST", "127.0.0.1"), ("PGUSER", "postgres"), ("PGDATABASE", &database), ("LC_ALL", "C.UTF-8")]);
