@@ -16,6 +16,7 @@ mod conditional;
 mod define;
 mod expression;
 mod from;
+mod generated;
 mod grouping;
 mod hierarchy;
 mod historical;

@@ -26,6 +26,7 @@ mod key_collation;
 mod kind;
 mod locale;
 mod naming;
+mod not_null;
 mod object;
 mod ownership;
 mod pending;
@@ -56,6 +57,7 @@ pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::{Locale, TextRules};
 pub use naming::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
+pub use not_null::{NotNullConstraint, NotNullOptions};
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
@@ -507,7 +509,7 @@ impl TableDescriptor {
         id
     }
 
-    /// The OID, the name and the deferrability of each of its constraints.
+    /// The OID, the name and the deferrability of each of its constraints, except [NOT NULL](Self::not_nulls).
     pub fn constraints(&self) -> impl Iterator<Item = (u32, &str, Deferrability)> {
         let keys = self.primary_key().into_iter().chain(&self.indexes).filter(|index| index.constraint);
         let keys = keys.map(|index| (index.id, &*index.name, index.deferrability));

@@ -99,10 +99,10 @@ pub use built_in_trigger::BuiltInTrigger;
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,
-    ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod, Locale, OnCommit, PartitionDescriptor,
-    RangeDefinition, ReferentialAction, RelationKind, SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor,
-    StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition, TypeDescriptor, Updatability,
-    ViewDefinition,
+    ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod, Locale, NotNullConstraint,
+    NotNullOptions, OnCommit, PartitionDescriptor, RangeDefinition, ReferentialAction, RelationKind, SchemaDescriptor,
+    SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition,
+    TypeDescriptor, Updatability, ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, CHECKPOINT_OID, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing,

@@ -20,7 +20,7 @@ const CLAIMS: Feature = Feature::v6("waits of unique and exclusion checks");
 /// The positions of the columns of the primary key, and of unique indexes without expressions or a predicate.
 pub(crate) fn key_positions(table: &Table) -> Vec<usize> {
     let is_virtual = |id: u32| table.column_by_id(id).is_some_and(|column| column.is_virtual());
-    let keys = table.indexes.iter().filter(|index| index.unique && !index.column_ids().any(is_virtual));
+    let keys = table.indexes.iter().filter(|index| index.is_declared_unique() && !index.column_ids().any(is_virtual));
     keys.flat_map(|index| table.index_positions(index)).chain(table.primary_positions.iter().copied()).collect()
 }
 

@@ -31,18 +31,25 @@ pub struct ColumnOptionDef {
 #[derive(Clone, Debug, PartialEq)]
 pub enum ColumnOption {
     Null,
-    NotNull,
+    NotNull {
+        no_inherit: bool,
+    },
     NotVisible,
     Default(Expr),
     PrimaryKey(KeyConstraint),
     Unique(KeyConstraint),
     Check(CheckConstraint),
     ForeignKey(ForeignKeyConstraint),
-    /// `GENERATED ALWAYS AS (expression) STORED`.
-    Generated(Expr),
+    /// `GENERATED ALWAYS AS (expression) [STORED | VIRTUAL]`.
+    Generated {
+        expr: Expr,
+        is_stored: bool,
+    },
     /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`.
     Identity(GeneratedAs, Box<SequenceClauses>),
     Collation(ObjectName),
+    /// `STORAGE {mode | DEFAULT}`.
+    Storage(Option<Ident>),
 }
 
 /// A table constraint other than EXCLUDE.
@@ -52,6 +59,15 @@ pub enum TableConstraint {
     Unique(KeyConstraint),
     Check(CheckConstraint),
     ForeignKey(ForeignKeyConstraint),
+    NotNull(NotNullConstraint),
+}
+
+/// `NOT NULL column [NO INHERIT]`.
+#[derive(Clone, Debug)]
+pub struct NotNullConstraint {
+    pub name: Option<Ident>,
+    pub column: Ident,
+    pub no_inherit: bool,
 }
 
 /// `{PRIMARY KEY | UNIQUE [NULLS NOT DISTINCT]} (columns) [sharding] [INCLUDE (…)] [WITH (…)] [characteristics]`.
@@ -60,6 +76,8 @@ pub struct KeyConstraint {
     pub name: Option<Ident>,
     pub nulls_not_distinct: bool,
     pub columns: Vec<IndexColumn>,
+    /// WITHOUT OVERLAPS follows the last column.
+    pub without_overlaps: bool,
     pub sharding: Option<HashSharding>,
     pub include: Vec<Ident>,
     pub with: Vec<SqlOption>,
@@ -88,6 +106,8 @@ pub struct ForeignKeyConstraint {
     pub columns: Vec<Ident>,
     pub foreign_table: ObjectName,
     pub referred_columns: Vec<Ident>,
+    /// PERIOD precedes the last column of each list.
+    pub has_period: bool,
     pub is_match_full: bool,
     pub on_delete: Option<ReferentialAction>,
     /// The column list of ON DELETE SET NULL or SET DEFAULT.
@@ -144,7 +164,7 @@ visit_fields!(CreateIndex: columns, predicate);
 impl Visit for ColumnOption {
     fn visit<V: Visitor>(&self, visitor: &mut V) -> ControlFlow<V::Break> {
         match self {
-            ColumnOption::Default(expr) | ColumnOption::Generated(expr) => expr.visit(visitor),
+            ColumnOption::Default(expr) | ColumnOption::Generated { expr, .. } => expr.visit(visitor),
             ColumnOption::Check(check) => check.visit(visitor),
             _ => ControlFlow::Continue(()),
         }
@@ -156,7 +176,7 @@ impl Visit for TableConstraint {
         match self {
             TableConstraint::PrimaryKey(key) | TableConstraint::Unique(key) => key.columns.visit(visitor),
             TableConstraint::Check(check) => check.visit(visitor),
-            TableConstraint::ForeignKey(_) => ControlFlow::Continue(()),
+            TableConstraint::ForeignKey(_) | TableConstraint::NotNull(_) => ControlFlow::Continue(()),
         }
     }
 }

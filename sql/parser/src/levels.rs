@@ -14,6 +14,7 @@ use sqlparser::ast::{BinaryOperator, DataType, Expr, SetExpr, Visit};
 use crate::copy_statement::{CopySource, CopyStatement};
 use crate::cursor_statement::CursorStatement;
 use crate::dml::{Dml, Preparable};
+use crate::object_statement::{ObjectStatement, StatisticsStatement};
 use crate::session_statement::{Explain, Explained};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
@@ -42,6 +43,11 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
         StatementKind::Copy(copy) => measured(&copy.condition),
         StatementKind::Type(statement) => {
             statement.expressions().into_iter().try_fold(0, |most, expr| Ok(most.max(measured(expr)?)))
+        }
+        StatementKind::Object(statement)
+            if let ObjectStatement::Statistics(StatisticsStatement::Create { keys, .. }) = &**statement =>
+        {
+            measured(keys)
         }
         StatementKind::Backup(statement) => measured(&statement.as_of),
         StatementKind::Table(statement) => of_table_statement(statement),
@@ -88,7 +94,9 @@ fn of_table_statement(statement: &TableStatement) -> Result<usize, SqlError> {
                 TableChange::Sql(operation) => measured(operation),
                 TableChange::AddColumn { column_def, .. } => measured(column_def),
                 TableChange::AddConstraint { constraint, .. } => measured(constraint),
-                TableChange::ColumnType { using: Some(using), .. } => measured(using),
+                TableChange::ColumnType { using: Some(expr), .. } | TableChange::SetExpression(_, expr) => {
+                    measured(expr)
+                }
                 TableChange::AddExclusion(exclusion) => of_exclusion(exclusion),
                 _ => Ok(0),
             })

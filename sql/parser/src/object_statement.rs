@@ -56,8 +56,10 @@ pub enum ObjectStatement {
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant shows the syntax that its fields stand for")]
 pub enum StatisticsStatement {
-    /// `CREATE STATISTICS [IF NOT EXISTS] name [(kind, …)] ON column, … FROM table`.
-    Create { if_not_exists: bool, name: ObjectName, kinds: Vec<Ident>, columns: Vec<Ident>, table: ObjectName },
+    /// `CREATE STATISTICS [[IF NOT EXISTS] name] [(kind, …)] ON key, … FROM table`. A key is a column or an expression.
+    Create { if_not_exists: bool, name: Option<ObjectName>, kinds: Vec<Ident>, keys: Vec<Expr>, table: ObjectName },
+    /// `ALTER STATISTICS [IF EXISTS] name SET STATISTICS target`; -1 for DEFAULT.
+    SetTarget { if_exists: bool, name: ObjectName, target: i32 },
     /// `ALTER STATISTICS name RENAME TO new`.
     Rename { name: ObjectName, new: Ident },
     /// `ALTER STATISTICS name OWNER TO owner`.

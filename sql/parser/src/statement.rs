@@ -214,7 +214,14 @@ pub enum SessionsStatement {
 #[derive(Clone, Debug)]
 pub enum Maintained {
     /// A table or an index, and some of its columns.
-    Relation(ObjectName, Vec<Ident>),
+    Relation {
+        /// Its name.
+        name: ObjectName,
+        /// The listed columns.
+        columns: Vec<Ident>,
+        /// ONLY: without its partitions.
+        only: bool,
+    },
     /// A table and one of its indexes.
     Index(ObjectName, Ident),
     /// A database.

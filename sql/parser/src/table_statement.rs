@@ -30,7 +30,7 @@ pub enum TableStatement {
     Refresh { name: ObjectName, concurrently: bool, with_data: bool },
     /// `ALTER kind [IF EXISTS] [ONLY] name changes`.
     Alter { kind: ObjectType, if_exists: bool, only: bool, name: ObjectName, changes: Vec<TableChange> },
-    /// `REINDEX kind [CONCURRENTLY] name`, of an index, a table, a schema or a database.
+    /// `REINDEX kind [CONCURRENTLY] name`, of an index, a table, a schema or a database. The name of a database may be empty.
     Reindex { kind: ObjectType, concurrently: bool, name: ObjectName },
     /// CREATE INDEX.
     CreateIndex(Box<CreateIndex>),
@@ -99,7 +99,7 @@ pub struct KeptQuery {
 pub enum TableElement {
     /// A column with its own constraints. In a partition or a typed table, its type is `DataType::Unspecified`.
     Column(ColumnDef),
-    /// PRIMARY KEY, UNIQUE, CHECK or FOREIGN KEY.
+    /// PRIMARY KEY, UNIQUE, CHECK, FOREIGN KEY or NOT NULL.
     Constraint(TableConstraint),
     /// EXCLUDE.
     Exclusion(ExclusionConstraint),
@@ -145,6 +145,8 @@ pub enum TableChange {
     OfType(Option<ObjectName>),
     /// `ALTER COLUMN name DROP EXPRESSION`, and whether IF EXISTS follows.
     DropExpression(Ident, bool),
+    /// `ALTER COLUMN name SET EXPRESSION AS (expression)`.
+    SetExpression(Ident, Expr),
     /// `ADD … EXCLUDE …`.
     AddExclusion(ExclusionConstraint),
     /// `ALTER COLUMN name` and what is about its identity.
@@ -158,8 +160,10 @@ pub enum TableChange {
     /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index`.
     #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
     AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
-    /// `ALTER CONSTRAINT name`, and when it is to be checked.
-    Deferrability(Ident, Option<ConstraintCharacteristics>),
+    /// `ALTER CONSTRAINT name`, and when or whether it is to be checked.
+    AlterForeignKey(Ident, ConstraintCharacteristics),
+    /// `ALTER CONSTRAINT name INHERIT` if true, else `NO INHERIT`.
+    InheritNotNull(Ident, bool),
     /// `CLUSTER ON index`, or SET WITHOUT CLUSTER.
     ClusterOn(Option<Ident>),
     /// SET WITHOUT OIDS, with the reason why every table is like that already.
@@ -179,12 +183,12 @@ pub enum TableChange {
 /// A change of a column's tuning hints.
 #[derive(Clone, Debug)]
 pub enum TuningChange {
-    /// `SET STATISTICS target`.
+    /// `SET STATISTICS target`; -1 for DEFAULT.
     Statistics(i32),
     /// The same for the column of an index that has this number, from 1.
     IndexStatistics(usize, i32),
-    /// `SET STORAGE mode`.
-    Storage(Ident),
+    /// `SET STORAGE {mode | DEFAULT}`.
+    Storage(Option<Ident>),
     /// `SET (option = value, …)`.
     SetOptions(Vec<SqlOption>),
     /// `RESET (option, …)`.

@@ -36,6 +36,8 @@ pub enum TypeChange {
     SetDefault(Option<Box<Expr>>),
     /// `{SET | DROP} NOT NULL`.
     SetNotNull(bool),
+    /// `ADD [CONSTRAINT name] NOT NULL`.
+    AddNotNull(Option<Ident>),
     /// `ADD [CONSTRAINT name] CHECK (condition) [NOT VALID]`.
     AddCheck { name: Option<Ident>, condition: Box<Expr>, not_valid: bool },
     /// `DROP CONSTRAINT [IF EXISTS] name`.

@@ -6,6 +6,7 @@ pub(crate) mod partition;
 mod placement;
 pub(crate) mod routine;
 mod sequence;
+pub(crate) mod statistics;
 pub(crate) mod table;
 
 use std::sync::Arc;

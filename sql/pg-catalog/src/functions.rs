@@ -14,7 +14,7 @@ use sql_catalog::pg_catalog::{Context, PrintFunction, existing_relation, oid_arg
 use sql_error::SqlError;
 use sql_types::{Datum, Field, PgType};
 
-use crate::define::{constraint, index, partition, routine, table_name};
+use crate::define::{constraint, index, partition, routine, statistics, table_name};
 use crate::deparse::Style;
 use crate::{Printer, legacy};
 
@@ -46,6 +46,9 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::Expression => arguments[0].as_str().map(|plain| expression(context, plain, second, style)),
         PrintFunction::Index => index(context, id, second, style),
         PrintFunction::Constraint => constraint::definition(context, id, style),
+        PrintFunction::Statistics => statistics::definition(context, id),
+        PrintFunction::StatisticsKeys => statistics::keys(context, id),
+        PrintFunction::StatisticsExpressions => return Ok(statistics_expressions(context, id)),
         PrintFunction::PartitionKey => context.catalog.table(id).and_then(|table| partition::key(context, table)),
         PrintFunction::PartitionConstraint => {
             context.catalog.table(id).and_then(|table| partition::constraint(context, table))
@@ -98,6 +101,11 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
 fn row(function: PrintFunction, values: Vec<Datum>) -> Result<Datum, SqlError> {
     let field = |(name, ty): &(&str, PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
     Datum::record(function.columns().unwrap_or_default().iter().map(field).collect(), values)
+}
+
+fn statistics_expressions(context: &Context, id: u32) -> Datum {
+    let Some((table, object)) = context.statistics_by_id(id) else { return Datum::Null };
+    crate::rows::texts(statistics::expressions(context, table, object))
 }
 
 /// The descriptors whose legacy text a call may print.

@@ -245,7 +245,7 @@ fn char(value: char) -> Datum {
 }
 
 /// An array of texts; NULL for none.
-fn texts(values: impl IntoIterator<Item = String>) -> Datum {
+pub(crate) fn texts(values: impl IntoIterator<Item = String>) -> Datum {
     let values: Vec<Datum> = values.into_iter().map(Datum::Text).collect();
     if values.is_empty() { Datum::Null } else { Datum::array(PgType::Text, values) }
 }

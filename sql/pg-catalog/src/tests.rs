@@ -71,6 +71,7 @@ fn catalog() -> Catalog {
         name: "orders_price_check".into(),
         expression: StoredDefinition::Legacy("price > 0".into()),
         not_valid: false,
+        not_enforced: false,
     }];
     orders.options = vec![("fillfactor".into(), "100".into())];
     catalog.insert(Descriptor::Table(Box::new(orders)));

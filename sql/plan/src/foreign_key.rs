@@ -40,7 +40,8 @@ pub struct ChildSearch {
 
 impl ChildSearch {
     fn new(queries: &ForeignKeyQueries<'_>) -> Result<Self, SqlError> {
-        let all = Vec::from_iter(0..queries.descriptor.columns.len());
+        // A period is compared by overlap.
+        let all = Vec::from_iter(0..queries.descriptor.columns.len() - usize::from(queries.descriptor.has_period));
         let mut of_one = plan(queries.children_of_one(&all, false)?);
         let mut places = index_parameters(&of_one);
 

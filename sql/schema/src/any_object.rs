@@ -12,7 +12,7 @@ mod find;
 
 use sql_bind::name_parts;
 use sql_catalog::dependency::Part;
-use sql_catalog::{CastDescriptor, Descriptor, Extension, TablePart};
+use sql_catalog::{CastDescriptor, Descriptor, Extension, NotNullConstraint, TablePart};
 use sql_error::{SqlError, code};
 use sql_parser::{HeaderChange, ObjectTarget};
 
@@ -23,6 +23,7 @@ use crate::objects::dependents::drop_objects;
 use crate::objects::drop::require_right_to_drop;
 use crate::objects::large_object::comment_on_large_object;
 use crate::routines::cast;
+use crate::tables::not_null;
 
 /// A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
 pub(crate) async fn comment(
@@ -53,6 +54,9 @@ pub(crate) async fn comment(
     ddl.record.subject = Some(address);
     let mut object = object_to_change(ddl, address.descriptor).await?;
     match &mut object {
+        Descriptor::Table(table) if matches!(address.part, Part::Constraint(NotNullConstraint::FIRST_OID..)) => {
+            not_null::set_comment(ddl, table, address.oid(), text)?
+        }
         Descriptor::Table(table) => table.set_comment(table_part(address.part)?, text.as_deref()),
         other => *other.header_mut().comment.ok_or_else(|| SqlError::internal("an object has no comment"))? = text,
     }

@@ -130,6 +130,50 @@ fn no_child_is_left_without_its_parent() {
 }
 
 #[test]
+fn no_period_is_left_uncovered_at_any_isolation_level() {
+    const UNCOVERED: &str = "SELECT v FROM c WHERE (v <@ (SELECT range_agg(v) FROM p)) IS NOT TRUE";
+
+    for level in ["read committed", "repeatable read", "serializable"] {
+        in_runtime(async {
+            let nodes = two_nodes().await;
+            let tables = "CREATE TABLE p (id int, v int4range, PRIMARY KEY (id, v WITHOUT OVERLAPS));
+                CREATE TABLE c (id int, v int4range, FOREIGN KEY (id, PERIOD v) REFERENCES p)";
+            run(&mut session(&nodes[0]).await, tables).await.expect("created");
+
+            let client = async |number: usize| {
+                let (mut session, random) = (session(&nodes[number % 2]).await, Random::from_seed(number as u64));
+                run(&mut session, &format!("SET default_transaction_isolation = '{level}'")).await.expect("set");
+                let mut children = 0;
+                for _ in 0..80 {
+                    let (start, point) = (random.range(0, 4), random.range(0, 4));
+                    let period = format!("int4range({start}, {})", start + random.range(1, 3));
+                    let statement = match random.range(0, 7) {
+                        0 | 1 => format!("INSERT INTO p VALUES (1, {period}) ON CONFLICT DO NOTHING"),
+                        2 | 3 => format!("INSERT INTO c VALUES (1, {period})"),
+                        4 => format!("DELETE FROM p WHERE v @> {point}"),
+                        5 => format!("UPDATE p SET v = {period} WHERE v @> {point}"),
+                        _ => "DELETE FROM c".to_owned(),
+                    };
+
+                    let adds_child = statement.starts_with("INSERT INTO c");
+                    match transact(&mut session, &[statement], Duration::from_millis(random.range(0, 3))).await {
+                        Ok(()) => children += u32::from(adds_child),
+                        Err(error) => assert!(["23503", "23P01", "40001", "40P01"].contains(&error.code), "{error}"),
+                    }
+                    match run(&mut session, UNCOVERED).await {
+                        Ok(uncovered) => assert!(uncovered.is_empty(), "{level}: {uncovered:?}"),
+                        Err(error) => assert_eq!(error.code, "40001"),
+                    }
+                }
+                children
+            };
+            let children: u32 = futures::future::join_all((0..4).map(client)).await.into_iter().sum();
+            assert!(children > 5, "{level}: only {children} children were inserted");
+        });
+    }
+}
+
+#[test]
 fn a_foreign_key_that_one_node_adds_the_other_keeps() {
     in_runtime(async {
         let nodes = two_nodes().await;

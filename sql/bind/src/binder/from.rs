@@ -27,7 +27,8 @@ impl Binder<'_> {
 
     /// Makes a table known under its own name. Its columns get the next IDs, in their order.
     pub fn add_table(&mut self, table: &Arc<Table>) -> Result<Rel> {
-        let (rel, item) = self.scan(table)?;
+        let (rel, mut item) = self.scan(table)?;
+        self.inline_generated(table, &mut item)?;
         self.add_owner(table, &table.name, item);
         Ok(rel)
     }
@@ -73,7 +74,8 @@ impl Binder<'_> {
                     rel = self.scan_hierarchy(&hierarchy, rel, &columns)?;
                     item.lockable = Lockable::Hierarchy(hierarchy);
                 }
-                (self.behind_policies(rel, table, &columns, &commands[..=usize::from(lock.is_some())])?, item)
+                let rel = self.behind_policies(rel, table, &columns, &commands[..=usize::from(lock.is_some())])?;
+                (rel.map(self.compute_generated(table, &mut item)?), item)
             }
         };
         self.restrict(table, &item, lock.is_some())?;

@@ -52,6 +52,10 @@ impl Binder<'_> {
         let rights = Rights { checks_names: false, ..self.exprs.rights.clone() };
         self.within_stored(table.id, definition, SELECT, rights, |inner, legacy| {
             inner.add_own_rows(table, rows);
+            let mut items = std::mem::take(&mut inner.scope().items);
+            items.iter_mut().try_for_each(|item| inner.inline_generated(table, item))?;
+            inner.scope().items = items;
+
             let lower = |inner: &mut Binder<'_>, tree: &Tree, root| {
                 inner.in_clause(clause, |inner| inner.condition(tree, root, clause.name()))
             };

@@ -42,7 +42,7 @@ pub struct Written {
 pub struct WrittenRow {
     /// One for each of the table's, followed by the locator if the statement writes a [`Hierarchy`].
     pub columns: Vec<ColumnId>,
-    /// The innermost first.
+    /// The innermost first. A table with VIRTUAL generated columns comes before them, with only those columns.
     views: Vec<ViewRow>,
 }
 
@@ -155,9 +155,15 @@ impl Written {
 impl WrittenRow {
     /// The columns of the relation that the statement names.
     pub fn named_columns(&self) -> Vec<ColumnId> {
-        self.views
-            .last()
-            .map_or_else(|| self.columns.clone(), |named| named.columns.iter().map(|(id, _)| *id).collect())
+        let Some(ViewRow { view, columns, .. }) = self.views.last() else { return self.columns.clone() };
+        let mut computed = columns.iter().map(|(id, _)| *id);
+        if view.is_plain_view() {
+            return computed.collect();
+        }
+
+        let is_computed = |at: usize| view.columns.get(at).is_some_and(|column| column.is_computed_on_read);
+        let named = |(at, id): (usize, &ColumnId)| is_computed(at).then(|| computed.next()).flatten().unwrap_or(*id);
+        self.columns.iter().enumerate().map(named).collect()
     }
 
     /// Those of the table's rows that the views show, with the view columns in `used`. Others are not computed, even
@@ -282,9 +288,11 @@ impl Binder<'_> {
     }
 
     /// What the first of these relations makes of a row of the last.
-    fn through(&mut self, relations: &[Arc<Table>], row: Item) -> Result<(Vec<ViewRow>, Item)> {
+    fn through(&mut self, relations: &[Arc<Table>], mut row: Item) -> Result<(Vec<ViewRow>, Item)> {
         let ([view, base, ..], Some(definition)) = (relations, &relations[0].view) else {
-            return Ok((Vec::new(), row));
+            let columns = self.compute_generated(&relations[0], &mut row)?;
+            let own = ViewRow { view: relations[0].clone(), conditions: Vec::new(), columns };
+            return Ok((Vec::from_iter(Some(own).filter(|own| !own.columns.is_empty())), row));
         };
         let (mut views, conditions, outputs) = self.within_view(view.id, definition, |inner, tree, root| {
             let (select, _) = simple_select(tree, root).map_err(|_| not_updatable())?;

@@ -91,6 +91,7 @@ pub(super) fn bind(
         change.rules.bind_row_checks(&written, command, seen_by, binder)?;
     }
 
+    let has_computed_inputs = !row.computed_for(inputs.clone()).is_empty();
     let mut rel = row.shown(rel, inputs);
     if let Some(others) = others {
         rel = rel.join(JoinKind::Inner, others, Vec::new());
@@ -112,6 +113,7 @@ pub(super) fn bind(
 
     let is_only_table = write.from.is_empty()
         && !is_view
+        && !has_computed_inputs
         && written.hierarchy.is_none()
         && !binder.has_steps
         && !binder.is_subject_to_policies(&table)?;

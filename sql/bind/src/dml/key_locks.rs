@@ -70,7 +70,7 @@ fn follow_keys(catalog: &Catalog, mut todo: Vec<(u32, Effect)>) -> BTreeSet<Tabl
             todo.extend([(id, Effect::Insert), (id, Effect::Delete)]);
         }
 
-        for key in table.foreign_keys.iter().filter(|_| effect != Effect::Delete) {
+        for key in table.foreign_keys.iter().filter(|key| effect != Effect::Delete && !key.not_enforced) {
             if effect.may_change(table, &names(table, &key.columns)) {
                 let parent = key.referenced_table;
                 let parts =
@@ -81,7 +81,7 @@ fn follow_keys(catalog: &Catalog, mut todo: Vec<(u32, Effect)>) -> BTreeSet<Tabl
 
         for (child, key) in catalog.references_to(id).take_while(|_| effect != Effect::Insert) {
             let parent = catalog.table(key.referenced_table).unwrap_or(table);
-            if !effect.may_change(table, &names(parent, &key.referenced_columns)) {
+            if key.not_enforced || !effect.may_change(table, &names(parent, &key.referenced_columns)) {
                 continue;
             }
 

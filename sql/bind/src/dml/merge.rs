@@ -59,7 +59,8 @@ pub(super) fn bind(
         binder.strict_roles().require_on_columns(&table, &[], Privileges::SELECT)?;
     }
 
-    let joined = source.join(kind, binder.behind_policies(target.rel, &table, &target.row.columns, seen_by)?, on);
+    let rows = binder.behind_policies(target.rel, &table, &target.row.columns, seen_by)?;
+    let joined = source.join(kind, target.row.shown(rows, used), on);
     let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
 
     let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());

@@ -19,6 +19,10 @@ pub struct BoundRules {
     pub table: Arc<Table>,
     /// Stored generated columns, with their positions.
     pub generated: Vec<(usize, Expr)>,
+    /// VIRTUAL generated columns, with their positions.
+    computed_on_read: Vec<(usize, Expr)>,
+    /// Values that must not be NULL, with the positions of their columns: VIRTUAL ones, and those under NOT VALID.
+    pub required: Vec<(usize, Expr)>,
     /// Predicates of partial indexes, with the positions of their virtual columns.
     pub predicates: Vec<(usize, Expr)>,
     /// Index expressions, with the positions of their virtual columns.
@@ -70,6 +74,8 @@ impl BoundRules {
         let mut rules = BoundRules {
             table: table.clone(),
             generated: Vec::new(),
+            computed_on_read: Vec::new(),
+            required: Vec::new(),
             predicates: Vec::new(),
             index_expressions: Vec::new(),
             columns: Vec::new(),
@@ -104,6 +110,11 @@ impl BoundRules {
             match (indexed, &column.generated) {
                 (Some(value), _) if is_predicate() => rules.predicates.push((position, value)),
                 (Some(value), _) => rules.index_expressions.push((position, value)),
+                (_, Some(stored)) if column.is_computed_on_read => {
+                    let value = binder.stored_assigned(stored, column)?;
+                    rules.required.extend((!column.nullable).then(|| (position, value.clone())));
+                    rules.computed_on_read.push((position, value));
+                }
                 (_, Some(stored)) => rules.generated.push((position, binder.stored_assigned(stored, column)?)),
                 _ => {}
             }
@@ -112,7 +123,7 @@ impl BoundRules {
         rules.columns.clone_from(&binder.exprs.columns);
         binder.exprs.calls_routines = false;
 
-        let mut checks = Vec::from_iter(table.checks.iter().filter(|check| is_wanted(check)));
+        let mut checks = Vec::from_iter(table.checks.iter().filter(|check| !check.not_enforced && is_wanted(check)));
         checks.sort_by(|one, other| one.name.cmp(&other.name));
         for check in checks {
             rules.add_check(check, &mut binder)?;
@@ -195,6 +206,10 @@ impl BoundRules {
         let mut rules =
             BoundRules { assigned: assigned.to_vec(), command: Some(command), ..Self::bind(table, context, |_| true)? };
         rules.bind_triggers(command, assigned, context)?;
+        for (position, column) in table.columns.iter().enumerate().filter(|(_, column)| column.not_null.not_valid) {
+            let computed = rules.computed_on_read.iter().find(|(own, _)| *own == position).cloned();
+            rules.required.push(computed.unwrap_or_else(|| (position, Expr::column(position, column.full_type()))));
+        }
         if table.is_partitioned() {
             rules.hierarchy = Hierarchy::of(context.catalog, context.session, table);
         }
@@ -214,8 +229,8 @@ impl BoundRules {
     ) -> Result<(), SqlError> {
         // UPDATE OF counts a generated column whose inputs are set. A BEFORE trigger may set any of them.
         let may_set_all = self.may_set_all_columns();
-        let recomputed =
-            self.generated.iter().filter(|(_, value)| may_set_all || value.uses(|id| assigned.contains(&id)));
+        let generated = self.generated.iter().chain(&self.computed_on_read);
+        let recomputed = generated.filter(|(_, value)| may_set_all || value.uses(|id| assigned.contains(&id)));
         let updated = Vec::from_iter(recomputed.map(|(position, _)| position).chain(assigned).copied());
 
         self.triggers = Some(BoundTriggers::bind(&self.table, command, &updated, context)?)

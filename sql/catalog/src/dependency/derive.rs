@@ -171,6 +171,10 @@ impl Collector {
         for statistics in &table.statistics {
             self.attach(Part::Statistics(statistics.id), &statistics.columns);
             self.add(Part::Statistics(statistics.id), [ObjectAddress::whole(table.schema_id)], Normal);
+            for referenced in statistics.expressions.iter().flat_map(|stored| referenced_objects(table.id, stored)) {
+                let kind = if referenced.descriptor == table.id { Auto } else { Normal };
+                self.add(Part::Statistics(statistics.id), [referenced], kind);
+            }
         }
 
         if let Some(view) = &table.view {

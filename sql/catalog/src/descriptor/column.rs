@@ -5,6 +5,7 @@ use sql_types::{Collation, Domain, PgType, Type};
 
 use super::acl::Acl;
 use super::naming::IndexScope;
+use super::not_null::NotNullOptions;
 use super::tuning::ColumnTuning;
 use crate::definition::StoredDefinition;
 
@@ -42,9 +43,12 @@ pub struct ColumnDescriptor {
     /// The objects that the bodies of those functions may name. `None` if the index predates cluster version 6.
     #[serde(rename = "scope", default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<Box<IndexScope>>,
-    /// Whether NULL is allowed.
+    /// Whether a row may have NULL here. Under a NOT VALID constraint, old rows may.
     #[serde(rename = "nullable")]
     pub nullable: bool,
+    /// The details of its NOT NULL constraint, if it [has one](Self::has_not_null).
+    #[serde(rename = "not_null", default, skip_serializing_if = "NotNullOptions::is_default")]
+    pub not_null: NotNullOptions,
     /// The default expression.
     #[serde(rename = "default", default)]
     pub default: Option<StoredDefinition>,
@@ -54,12 +58,15 @@ pub struct ColumnDescriptor {
     /// GENERATED … AS IDENTITY.
     #[serde(rename = "identity", default)]
     pub identity: Option<Identity>,
-    /// The sequence that belongs to the column (serial, identity) and is dropped with it.
+    /// The sequence that belongs to the column (serial, identity) and is dropped with it, or that of an inherited identity.
     #[serde(rename = "sequence_id", default)]
     pub sequence_id: Option<u32>,
     /// The expression over the row's other columns that it always equals.
     #[serde(rename = "generated", default, skip_serializing_if = "Option::is_none")]
     pub generated: Option<StoredDefinition>,
+    /// VIRTUAL: readers evaluate `generated`, and rows have NULL in its place. Unrelated to [`Self::is_virtual`].
+    #[serde(rename = "is_computed_on_read", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_computed_on_read: bool,
     /// Not named by `*`, not shown: the hidden row ID or region, or a virtual column.
     #[serde(rename = "hidden", default)]
     pub hidden: bool,
@@ -100,11 +107,13 @@ impl ColumnDescriptor {
             function_settings: Vec::new(),
             scope: None,
             nullable: true,
+            not_null: NotNullOptions::default(),
             default: None,
             missing: None,
             identity: None,
             sequence_id: None,
             generated: None,
+            is_computed_on_read: false,
             hidden: false,
             only_inherited: false,
             tuning: ColumnTuning::default(),
@@ -120,6 +129,11 @@ impl ColumnDescriptor {
     /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.
     pub fn is_virtual(&self) -> bool {
         self.hidden && self.generated.is_some()
+    }
+
+    /// The expression of a VIRTUAL generated column.
+    pub fn read_expression(&self) -> Option<&StoredDefinition> {
+        self.generated.as_ref().filter(|_| self.is_computed_on_read)
     }
 
     /// Its name, or a stand-in for an index expression where the deparser is out of reach.

@@ -19,6 +19,9 @@ pub struct CheckDescriptor {
     /// Rows that were there before it may break it.
     #[serde(rename = "not_valid", default)]
     pub not_valid: bool,
+    /// NOT ENFORCED: no row is checked. It implies `not_valid`.
+    #[serde(rename = "not_enforced", default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_enforced: bool,
     /// NO INHERIT: child tables do not get it.
     #[serde(rename = "no_inherit", default, skip_serializing_if = "std::ops::Not::not")]
     pub no_inherit: bool,
@@ -30,7 +33,15 @@ pub struct CheckDescriptor {
 impl CheckDescriptor {
     /// A valid constraint that its table or domain has declared.
     pub fn new(id: u32, name: String, expression: StoredDefinition) -> Self {
-        CheckDescriptor { id, name, expression, not_valid: false, no_inherit: false, only_inherited: false }
+        CheckDescriptor {
+            id,
+            name,
+            expression,
+            not_valid: false,
+            not_enforced: false,
+            no_inherit: false,
+            only_inherited: false,
+        }
     }
 }
 
@@ -76,6 +87,12 @@ pub struct ForeignKeyDescriptor {
     /// Rows that were there before it may break it.
     #[serde(rename = "not_valid")]
     pub not_valid: bool,
+    /// NOT ENFORCED: no row is checked. It implies `not_valid`.
+    #[serde(rename = "not_enforced", default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_enforced: bool,
+    /// PERIOD: the last column is a range, which the referenced rows with the same other columns must cover together.
+    #[serde(rename = "has_period", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_period: bool,
 }
 
 /// What becomes of the rows that refer to a key which goes.
@@ -122,6 +139,9 @@ pub struct Exclusion {
     /// One for each column of its index.
     #[serde(rename = "operators")]
     pub operators: Vec<String>,
+    /// It is a PRIMARY KEY or UNIQUE constraint WITHOUT OVERLAPS, whose last column must not be empty.
+    #[serde(rename = "is_temporal_key", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_temporal_key: bool,
 }
 
 impl ReferentialAction {

@@ -54,7 +54,7 @@ pub struct IndexDescriptor {
     #[serde(rename = "deferrability", default, skip_serializing_if = "Deferrability::is_immediate")]
     pub deferrability: Deferrability,
     /// It is the primary key of a table that is stored by row ID: because of `default_row_order`, or because the key is
-    /// DEFERRABLE and may hold duplicates for a while.
+    /// DEFERRABLE or WITHOUT OVERLAPS, and may hold duplicates for a while.
     #[serde(rename = "is_secondary_primary", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_secondary_primary: bool,
     /// On a partition: the OID of the parent table's index that it is attached to.
@@ -139,6 +139,16 @@ impl IndexDescriptor {
     /// Whether two rows with the same values would have one key, so that there are never two, not even for a moment.
     pub fn has_unique_keys(&self) -> bool {
         self.unique && self.deferrability.is_immediate()
+    }
+
+    /// Whether it belongs to a key WITHOUT OVERLAPS. Such an index is not `unique`: it has an exclusion constraint.
+    pub fn is_temporal_key(&self) -> bool {
+        self.exclusion.as_ref().is_some_and(|exclusion| exclusion.is_temporal_key)
+    }
+
+    /// Whether it was declared UNIQUE or PRIMARY KEY, with or without overlaps.
+    pub fn is_declared_unique(&self) -> bool {
+        self.unique || self.is_temporal_key()
     }
 
     /// Whether its constraint is checked by looking for other rows, once a row is written.

@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Columns that ANALYZE looks at together.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+use crate::definition::StoredDefinition;
+
+/// Columns and expressions that ANALYZE looks at together: at most [`Self::COLUMNS_MAX`], and never only one column.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StatisticsDescriptor {
     /// OID.
     #[serde(rename = "id")]
@@ -11,12 +13,18 @@ pub struct StatisticsDescriptor {
     /// Name, unique among the statistics objects of the schema.
     #[serde(rename = "name")]
     pub name: String,
-    /// The IDs of two to [`Self::COLUMNS_MAX`] columns, ascending.
+    /// The IDs of its columns, ascending.
     #[serde(rename = "columns")]
     pub columns: Vec<u32>,
-    /// At least one, in the order of [`StatisticsKind::ALL`].
+    /// Its expressions, in the order of declaration.
+    #[serde(rename = "expressions", default, skip_serializing_if = "Vec::is_empty")]
+    pub expressions: Vec<StoredDefinition>,
+    /// In the order of [`StatisticsKind::ALL`]. Empty for a single expression.
     #[serde(rename = "kinds")]
     pub kinds: Vec<StatisticsKind>,
+    /// Its statistics target, if it has its own.
+    #[serde(rename = "target", default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<u16>,
 }
 
 impl StatisticsDescriptor {

@@ -65,7 +65,12 @@ impl Descriptor {
                 let columns =
                     table.columns.iter_mut().flat_map(|column| column.default.iter_mut().chain(&mut column.generated));
                 let checks = table.checks.iter_mut().map(|check| &mut check.expression);
-                columns.chain(checks).chain(table.types.iter_mut().flat_map(domain_expressions)).collect()
+                let statistics = table.statistics.iter_mut().flat_map(|object| &mut object.expressions);
+                columns
+                    .chain(checks)
+                    .chain(statistics)
+                    .chain(table.types.iter_mut().flat_map(domain_expressions))
+                    .collect()
             }
             Descriptor::Type(ty) => domain_expressions(ty),
             Descriptor::Routine(routine) => {
@@ -77,11 +82,12 @@ impl Descriptor {
 }
 
 impl TableDescriptor {
-    /// Its defaults, generation and index expressions, checks, query, and trigger and policy conditions.
+    /// Its defaults, generation, index and statistics expressions, checks, query, and trigger and policy conditions.
     pub fn stored_definitions(&self) -> impl Iterator<Item = &StoredDefinition> {
         let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
         let queries = self.definitions().map(|(_, query)| &query.query);
-        of_columns.chain(self.checks.iter().map(|check| &check.expression)).chain(queries)
+        let statistics = self.statistics.iter().flat_map(|object| &object.expressions);
+        of_columns.chain(self.checks.iter().map(|check| &check.expression)).chain(statistics).chain(queries)
     }
 
     /// Its query, and its trigger and policy conditions.

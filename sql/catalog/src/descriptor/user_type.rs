@@ -122,6 +122,9 @@ pub struct DomainDefinition {
     /// Whether it refuses NULL itself.
     #[serde(rename = "not_null")]
     pub not_null: bool,
+    /// The name of that constraint, unless it is the default one.
+    #[serde(rename = "not_null_name", default, skip_serializing_if = "Option::is_none")]
+    pub not_null_name: Option<String>,
     /// The default expression.
     #[serde(rename = "default")]
     pub default: Option<StoredDefinition>,

@@ -1,13 +1,16 @@
 //! Looks up the comments set by COMMENT ON.
 
 use super::Context;
-use crate::{Catalog, Extension, FIRST_USER_ID, Table, TablePart};
+use crate::{Catalog, Extension, FIRST_USER_ID, NotNullConstraint, Table, TablePart};
 
 /// The system table that has the object, its OID, the number of a column or 0, and the text.
 type Comment<'c> = (&'static str, u32, u32, &'c str);
 
 fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
-    table.comments.iter().map(|(part, text)| match *part {
+    let of_not_nulls = table.columns.iter().filter_map(|column| {
+        Some(("pg_constraint", NotNullConstraint::oid(table.id, column.id), 0, column.not_null.comment.as_deref()?))
+    });
+    let of_parts = table.comments.iter().map(|(part, text)| match *part {
         TablePart::Whole => ("pg_class", table.id, 0, &**text),
         TablePart::Column(id) => ("pg_class", table.id, id, &**text),
         TablePart::Index(id) => ("pg_class", id, 0, &**text),
@@ -15,7 +18,8 @@ fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
         TablePart::Trigger(id) => ("pg_trigger", id, 0, &**text),
         TablePart::Statistics(id) => ("pg_statistic_ext", id, 0, &**text),
         TablePart::Policy(id) => ("pg_policy", id, 0, &**text),
-    })
+    });
+    of_parts.chain(of_not_nulls)
 }
 
 /// The comments on an object and on its parts.

@@ -65,6 +65,12 @@ pub enum PrintFunction {
     View,
     /// `pg_get_ruledef`.
     Rule,
+    /// `pg_get_statisticsobjdef`.
+    Statistics,
+    /// `pg_get_statisticsobjdef_columns`.
+    StatisticsKeys,
+    /// `pg_get_statisticsobjdef_expressions`.
+    StatisticsExpressions,
     /// `pg_describe_object`.
     Object,
     /// `pg_identify_object`.

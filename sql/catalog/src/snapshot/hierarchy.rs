@@ -8,7 +8,7 @@ use std::sync::Arc;
 use sql_types::PgType;
 
 use super::{Catalog, paired_with};
-use crate::{PartitionBound, Table, TableDescriptor};
+use crate::{ColumnDescriptor, PartitionBound, Table, TableDescriptor};
 
 impl Catalog {
     /// A table's direct partitions or inheritance children, by OID.
@@ -117,5 +117,20 @@ impl Catalog {
     pub fn check_inheritance_count(&self, table: &TableDescriptor, name: &str) -> usize {
         let parents = table.parents.iter().filter_map(|id| self.table(*id));
         parents.filter(|parent| parent.checks.iter().any(|check| check.name == name && !check.no_inherit)).count()
+    }
+
+    /// Whether a partition's column takes its identity values from the sequence of a partitioned table above it.
+    pub fn has_inherited_identity(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> bool {
+        let sequence = column.identity.and(column.sequence_id).map(|id| self.sequence(id));
+        sequence.is_some_and(|found| found.is_none_or(|found| found.owned_by.is_some_and(|(id, _)| id != table.id)))
+    }
+
+    /// The number of direct parents from which a table inherits NOT NULL for the column of this name.
+    pub fn not_null_inheritance_count(&self, table: &TableDescriptor, column: &str) -> usize {
+        let parents = table.parents.iter().filter_map(|id| self.table(*id));
+        parents
+            .filter_map(|parent| parent.column(column))
+            .filter(|own| !own.hidden && own.has_inheritable_not_null())
+            .count()
     }
 }

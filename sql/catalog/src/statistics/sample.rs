@@ -106,7 +106,7 @@ impl Sample {
         for &position in &table.visible_positions {
             let column = &table.columns[position];
             let target = column.tuning.statistics_target.map_or(default_target, usize::from);
-            if target == 0 {
+            if target == 0 || column.is_computed_on_read {
                 continue;
             }
             let mut summary = summarize(self.values(table, position)?, column.ty, &design, target.min(share));
@@ -114,9 +114,9 @@ impl Sample {
             statistics.columns.insert(column.id, summary);
         }
 
-        let target = default_target
-            .min(TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1));
-        for object in &table.statistics {
+        let object_share = TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1);
+        for object in table.statistics.iter().filter(|object| object.columns.len() > 1 && object.target != Some(0)) {
+            let target = object.target.map_or(default_target, usize::from).min(object_share);
             let positions = table.positions_of_ids(&object.columns);
             if positions.iter().all(|position| has_distribution(table.columns[*position].ty)) {
                 let columns =

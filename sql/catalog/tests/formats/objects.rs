@@ -245,9 +245,12 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     let domain = DomainDefinition {
         over: ty,
         not_null: true,
+        not_null_name: None,
         default: Some(StoredDefinition::Legacy("'x'".into())),
         checks: vec![tables::check()],
     };
+    let not_null_name = Some("given".into());
+    golden.json("DomainDefinition, with a named NOT NULL", DomainDefinition { not_null_name, ..domain.clone() });
     let domain = golden.json("DomainDefinition", domain);
     let subtype = sql_types::Subtype::of(PgType::Float8).expect("a subtype");
     let range = sql_catalog::RangeDefinition {

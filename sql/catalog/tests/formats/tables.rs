@@ -16,12 +16,6 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
 
     let index = index(golden);
     let view = view(golden);
-    let statistics = StatisticsDescriptor {
-        id: 1,
-        name: "item_stats".into(),
-        columns: vec![2, 3],
-        kinds: vec![StatisticsKind::Mcv],
-    };
     let table = TableDescriptor {
         id: 1,
         version: 2,
@@ -37,7 +31,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         checks: vec![golden.json("CheckDescriptor", check())],
         foreign_keys: vec![foreign_key(golden)],
         triggers: vec![trigger(golden, view.clone())],
-        statistics: vec![golden.json("StatisticsDescriptor", statistics)],
+        statistics: vec![statistics(golden)],
         skips_foreign_keys: true,
         deep_jsonb_indexes: None,
         row_security: row_security(golden, view.clone()),
@@ -138,9 +132,25 @@ pub fn check() -> CheckDescriptor {
         name: "positive".into(),
         expression: StoredDefinition::Legacy("price > 0".into()),
         not_valid: true,
+        not_enforced: false,
         no_inherit: false,
         only_inherited: false,
     }
+}
+
+fn statistics(golden: &mut Golden) -> StatisticsDescriptor {
+    let statistics = StatisticsDescriptor {
+        id: 1,
+        name: "item_stats".into(),
+        columns: vec![2, 3],
+        expressions: Vec::new(),
+        kinds: vec![StatisticsKind::Mcv],
+        target: None,
+    };
+    let expressions = vec![StoredDefinition::Legacy("n + 1".into())];
+    let tuned = StatisticsDescriptor { expressions, target: Some(4), ..statistics.clone() };
+    golden.json("StatisticsDescriptor, with an expression and a target", tuned);
+    golden.json("StatisticsDescriptor", statistics)
 }
 
 fn column(golden: &mut Golden) -> ColumnDescriptor {
@@ -158,11 +168,13 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         function_settings: Vec::new(),
         scope: None,
         nullable: false,
+        not_null: NotNullOptions::default(),
         default: Some(StoredDefinition::Legacy("3".into())),
         missing: Some("4".into()),
         identity: Some(Identity::Always),
         sequence_id: Some(5),
         generated: Some(StoredDefinition::Legacy("n * 2".into())),
+        is_computed_on_read: false,
         hidden: true,
         only_inherited: false,
         tuning: ColumnTuning::default(),
@@ -181,6 +193,11 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     golden.json("ColumnDescriptor, with a scope", ColumnDescriptor { scope, ..column.clone() });
     golden.json("ColumnDescriptor, inherited", ColumnDescriptor { only_inherited: true, ..column.clone() });
     golden.json("ColumnDescriptor, with dimensions", ColumnDescriptor { array_dimensions: Some(2), ..column.clone() });
+    let (name, comment) = (Some("priced".into()), Some("why".into()));
+    let not_null = NotNullOptions { name, not_valid: true, no_inherit: true, is_local: true, comment };
+    let not_null = golden.json("NotNullOptions", not_null);
+    golden
+        .json("ColumnDescriptor, virtual", ColumnDescriptor { is_computed_on_read: true, not_null, ..column.clone() });
     golden.json("ColumnDescriptor", column)
 }
 
@@ -190,6 +207,8 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
 
     let spans = vec![(vec![1], vec![2])];
     let partition = PartitionDescriptor { name: "eu".into(), values: "IN ('eu')".into(), spans, zone: zone() };
+    let exclusion = Exclusion { method: "gist".into(), operators: vec!["&&".into()], is_temporal_key: false };
+    golden.json("Exclusion, of a temporal key", Exclusion { is_temporal_key: true, ..exclusion.clone() });
     let index = IndexDescriptor {
         id: 1,
         index_id: 2,
@@ -209,7 +228,7 @@ fn index(golden: &mut Golden) -> IndexDescriptor {
         is_replica_identity: false,
         is_invalid: false,
         deferrability: Deferrability::InitiallyDeferred,
-        exclusion: Some(golden.json("Exclusion", Exclusion { method: "gist".into(), operators: vec!["&&".into()] })),
+        exclusion: Some(golden.json("Exclusion", exclusion)),
         predicate: Some(5),
         bucket_count: Some(8),
         has_large_value_span: false,
@@ -257,7 +276,12 @@ fn foreign_key(golden: &mut Golden) -> ForeignKeyDescriptor {
         is_match_full: true,
         deferrability: Deferrability::InitiallyImmediate,
         not_valid: false,
+        not_enforced: false,
+        has_period: false,
     };
+    let temporal = ForeignKeyDescriptor { not_valid: true, not_enforced: true, has_period: true, ..key.clone() };
+    golden.json("ForeignKeyDescriptor, temporal and not enforced", temporal);
+    golden.json("CheckDescriptor, not enforced", CheckDescriptor { not_enforced: true, ..check() });
     golden.json("ForeignKeyDescriptor, cloned", ForeignKeyDescriptor { parent: Some(8), ..key.clone() });
     golden.json("ForeignKeyDescriptor", key)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use shortcuts::Shortcut;
-use sql_catalog::ReferentialAction;
+use sql_catalog::{ForeignKeyDescriptor, ReferentialAction};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
@@ -150,7 +150,9 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
 
     let mut repeated = Vec::new();
     for ((table, constraint), searches) in searches {
-        let Some(key) = ForeignKey::of(&running.catalog, table, constraint) else { continue };
+        // A temporary index finds only equal keys.
+        let key = ForeignKey::of(&running.catalog, table, constraint).filter(|key| !key.descriptor.has_period);
+        let Some(key) = key else { continue };
         repeated.extend(key.leaves(&running.catalog).into_iter().flatten().map(|leaf| (leaf, searches.concat())));
     }
     repeated
@@ -362,7 +364,8 @@ async fn first_violation(
 ) -> Result<Option<(usize, SqlError)>, SqlError> {
     let Some(table) = running.catalog.table(subject.table) else { return Ok(None) };
     if subject.check != Check::Exclusion {
-        let Some(key) = table.foreign_keys.iter().find(|key| key.id == subject.constraint) else { return Ok(None) };
+        let is_subject = |key: &&ForeignKeyDescriptor| key.id == subject.constraint && !key.not_enforced;
+        let Some(key) = table.foreign_keys.iter().find(is_subject) else { return Ok(None) };
         let key = ForeignKey::new(&running.catalog, table, key)?;
         let violated = key.first_violated(running, subject.check, values).await?;
         return Ok(violated.map(|at| (at, key.violation(running.functions(), subject.check, values[at]))));

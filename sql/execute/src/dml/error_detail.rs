@@ -74,6 +74,9 @@ pub(super) fn with_failing_row(
 }
 
 fn text(column: &ColumnDescriptor, value: &Datum, context: FunctionContext<'_>) -> String {
+    if column.is_computed_on_read {
+        return "virtual".to_owned();
+    }
     if value.is_null() {
         return "null".to_owned();
     }

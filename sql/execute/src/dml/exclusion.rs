@@ -31,8 +31,6 @@ pub struct ExclusionCheck<'r> {
     rules: &'r Rules,
     index: &'r IndexDescriptor,
     positions: Vec<usize>,
-    /// How many of its first columns are compared by `=`.
-    equal: usize,
     condition: Condition<'r>,
 }
 
@@ -81,9 +79,8 @@ impl<'r> ExclusionCheck<'r> {
             if test.ty.base == PgType::Bool { Ok(test) } else { Err(SqlError::new(code::WRONG_OBJECT_TYPE, message())) }
         };
         let conflict = Expr::connect(Op::And, positions.iter().enumerate().map(test).collect::<Result<_, SqlError>>()?);
-        let equal = (0..positions.len()).take_while(|place| operator(*place) == "=").count();
         let condition = Condition { table: &rules.table, index, conflict };
-        Ok(ExclusionCheck { rules, index, positions, equal, condition })
+        Ok(ExclusionCheck { rules, index, positions, condition })
     }
 
     /// The first of these rows, each with its key, that another one conflicts with: its place, and the error.
@@ -125,6 +122,7 @@ impl<'r> ExclusionCheck<'r> {
         for (at, (key, mut row)) in rows.into_iter().enumerate() {
             self.rules.recompute_virtual(running, &mut row).await?;
             let values = values_at(&row, &self.positions);
+            self.refuse_empty_period(&values)?;
             if is_indexed(&self.rules.table, self.index, &row)
                 && (self.index.nulls_not_distinct || !values.iter().any(Datum::is_null))
             {
@@ -132,6 +130,19 @@ impl<'r> ExclusionCheck<'r> {
             }
         }
         Ok(candidates)
+    }
+
+    /// An empty range overlaps nothing, so it would allow duplicates in a key WITHOUT OVERLAPS.
+    fn refuse_empty_period(&self, values: &[Datum]) -> Result<(), SqlError> {
+        let is_empty = values.last().is_some_and(|period| !period.is_null() && period.spans().is_empty());
+        if !self.index.is_temporal_key() || !is_empty {
+            return Ok(());
+        }
+        let table = &self.rules.table;
+        let column = &table.columns[self.positions[values.len() - 1]].name;
+        let message =
+            format!("empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{}\"", table.name);
+        Err(SqlError::new(code::CHECK_VIOLATION, message))
     }
 
     /// The first conflict that is left once the other row's writer, if any, has ended.
@@ -179,7 +190,7 @@ impl<'r> ExclusionCheck<'r> {
     ) -> Result<Option<(Bytes, Violation)>, SqlError> {
         let is_verified = purpose != Purpose::Look || running.transaction.isolation() == Isolation::Serializable;
         let kind = if is_verified { ReadKind::Constraint } else { ReadKind::Newest };
-        let mut search = self.search(own.key.clone(), &own.row, &own.values)?;
+        let mut search = search_conflicts(&self.rules.table, self.index, &own.row, own.key.clone())?;
         if matches!(purpose, Purpose::Enforce { waits: true }) {
             search.wait_for_intents();
         }
@@ -196,25 +207,6 @@ impl<'r> ExclusionCheck<'r> {
             }
         }
         Ok(None)
-    }
-
-    /// The other rows that may conflict with one, whose values in the index are `own`.
-    fn search(&self, key: Bytes, row: &[Datum], own: &[Datum]) -> Result<Search<'r>, SqlError> {
-        let (table, index) = (&*self.rules.table, self.index);
-        let Some(exclusion) = index.exclusion.as_ref().filter(|_| index.is_inverted()) else {
-            return Search::new(table, index, &own[..self.equal], key);
-        };
-        // A change of a column's type can leave none that overlaps.
-        let Some((equal, column)) = table.combined_columns(index) else {
-            return Search::new(table, index, &[], key);
-        };
-
-        let prefix = column_prefix(table, index, &equal, column, row)?;
-        let ranges = match table.term_kind(index, column).search(&exclusion.operators[column], &own[column]).first() {
-            Some(ranges) => ranges.iter().map(|range| range.after(&prefix)).collect(),
-            None => vec![prefix.into()],
-        };
-        Ok(Search::of_terms(table, index, ranges, key))
     }
 
     fn error(&self, row: &[Datum], both: &[Datum], context: FunctionContext<'_>) -> SqlError {
@@ -236,6 +228,31 @@ impl<'r> ExclusionCheck<'r> {
         .table_in(table.schema_id, &table.name)
         .constraint(name)
     }
+}
+
+/// The rows that may conflict with `row` in an index, except the one whose key is `skipped`.
+pub(super) fn search_conflicts<'t>(
+    table: &'t Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+    skipped: Bytes,
+) -> Result<Search<'t>, SqlError> {
+    let own = values_at(row, &table.declared_positions(index));
+    let Some(exclusion) = index.exclusion.as_ref().filter(|_| index.is_inverted()) else {
+        let is_equal = |place: &usize| index.exclusion.as_ref().is_none_or(|own| own.operators[*place] == "=");
+        return Search::new(table, index, &own[..(0..own.len()).take_while(is_equal).count()], skipped);
+    };
+    // A change of a column's type can leave none that overlaps.
+    let Some((equal, column)) = table.combined_columns(index) else {
+        return Search::new(table, index, &[], skipped);
+    };
+
+    let prefix = column_prefix(table, index, &equal, column, row)?;
+    let ranges = match table.term_kind(index, column).search(&exclusion.operators[column], &own[column]).first() {
+        Some(ranges) => ranges.iter().map(|range| range.after(&prefix)).collect(),
+        None => vec![prefix.into()],
+    };
+    Ok(Search::of_terms(table, index, ranges, skipped))
 }
 
 /// Logs the check of a row's new entry in an index, and queues it unless the write itself checks the entry.

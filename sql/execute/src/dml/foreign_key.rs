@@ -10,6 +10,7 @@
 mod children;
 mod conversion;
 mod partitions;
+mod period;
 mod privileges;
 mod profile;
 mod search;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_bind::dml::ForeignKeyQueries;
-use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, KeySide, ReferentialAction, Table};
+use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, KeySide, ReferentialAction, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -76,10 +77,10 @@ impl<'c> ForeignKey<'c> {
         })
     }
 
-    /// The one with this OID, unless it or its table has been dropped.
+    /// The one with this OID, unless it or its table has been dropped, or it is no longer enforced.
     pub(super) fn of(catalog: &'c Catalog, table: u32, constraint: u32) -> Option<Self> {
         let table = catalog.table(table)?;
-        Self::new(catalog, table, table.foreign_keys.iter().find(|key| key.id == constraint)?).ok()
+        Self::new(catalog, table, table.foreign_keys.iter().find(|key| key.id == constraint && !key.not_enforced)?).ok()
     }
 
     /// Its queries. `table` is its own table.
@@ -102,9 +103,9 @@ impl<'c> ForeignKey<'c> {
                 Err(mixed) => violations.push((at, mixed)),
             }
         }
-        let keys = wanted.iter().map(|(_, key)| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
-        let missing =
-            wanted.iter().zip(are_there(running, &keys, ReadKind::Unverified).await?).filter(|(_, is_there)| !is_there);
+        let keys = Vec::from_iter(wanted.iter().map(|(_, key)| key));
+        let found = self.have_parents(running, &keys, ReadKind::Unverified).await?;
+        let missing = wanted.iter().zip(found).filter(|(_, is_there)| !is_there);
         violations
             .extend(missing.map(|((at, key), _)| (*at, self.violation(running.functions(), Check::Reference, key))));
         Ok(violations)
@@ -116,9 +117,17 @@ impl<'c> ForeignKey<'c> {
         running: &Running,
         keys: &[&'k Row],
     ) -> Result<Vec<&'k Row>, SqlError> {
-        let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
-        let found = are_there(running, &stored, ReadKind::Existence).await?;
+        let found = self.have_parents(running, keys, ReadKind::Existence).await?;
         Ok(keys.iter().zip(found).filter_map(|(key, is_there)| (!is_there).then_some(*key)).collect())
+    }
+
+    /// Whether the referenced table has each of these keys.
+    async fn have_parents(&self, running: &Running, keys: &[&Row], kind: ReadKind) -> Result<Vec<bool>, SqlError> {
+        if self.descriptor.has_period {
+            return Ok(Box::pin(self.gaps_of_all(running, keys, kind)).await?.iter().map(Vec::is_empty).collect());
+        }
+        let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
+        are_there(running, &stored, kind).await
     }
 
     /// The position of the first of these keys that is missing and that a row refers to.
@@ -128,6 +137,10 @@ impl<'c> ForeignKey<'c> {
         why: Check,
         keys: &[&Row],
     ) -> Result<Option<usize>, SqlError> {
+        if self.descriptor.has_period {
+            return Box::pin(self.first_uncovered(running, why, keys)).await;
+        }
+
         // Looking for a removed key would wait for all regions, and is needless if nothing refers to it.
         if why == Check::Removal
             && self.referenced.is_regional()
@@ -138,9 +151,8 @@ impl<'c> ForeignKey<'c> {
 
         let mut missing = Vec::from_iter(0..keys.len());
         if why != Check::Restriction {
-            let stored = keys.iter().map(|key| self.stored_key(running, key)).collect::<Result<Vec<_>, _>>()?;
             let watch = Stopwatch::start(&running.profile);
-            let found = are_there(running, &stored, ReadKind::Existence).await?;
+            let found = self.have_parents(running, keys, ReadKind::Existence).await?;
             missing.retain(|at| !found[*at]);
             self.count_parents(running, keys.len(), keys.len() - missing.len(), watch.elapsed())?;
         }
@@ -189,12 +201,12 @@ impl<'c> ForeignKey<'c> {
 
     /// Where the referenced table has something if it has a key.
     pub(super) fn stored_key(&self, running: &Running, key: &[Datum]) -> Result<ParentKey, SqlError> {
-        let ForeignKeyDescriptor { referenced_index, referenced_columns, .. } = self.descriptor;
-        let index = self.referenced.all_indexes().find(|index| index.id == *referenced_index);
-        let index = index.ok_or_else(|| lost(self.descriptor))?;
+        let ForeignKeyDescriptor { referenced_columns, has_period, .. } = self.descriptor;
+        let index = self.referenced_index()?;
 
-        let Some(key) = self.conversion.stored(KeySide::Referenced, key, &running.view.types) else {
-            // No row can match. Nothing is stored in index 0, and different keys must stay different.
+        let Some(key) = self.conversion.stored(KeySide::Referenced, key, &running.view.types).filter(|_| !has_period)
+        else {
+            // No row can match, or it takes a search to tell. Nothing is stored in index 0, and different keys must stay different.
             let mut first = sql_catalog::index_span(self.referenced.id, 0).0.to_vec();
             first.extend(self.comparable(key));
             return Ok(ParentKey { first: first.into(), others: Vec::new() });
@@ -208,6 +220,11 @@ impl<'c> ForeignKey<'c> {
         let first = table.keys(index).stored(key_prefix(table, index, region.into_iter().chain(values))?);
         let others = if region.is_some() { rivals_of(table, index, &first)? } else { Vec::new() };
         Ok(ParentKey { first: first.into(), others: others.into_iter().map(|rival| rival.key).collect() })
+    }
+
+    fn referenced_index(&self) -> Result<&IndexDescriptor, SqlError> {
+        let found = self.referenced.all_indexes().find(|index| index.id == self.descriptor.referenced_index);
+        found.ok_or_else(|| lost(self.descriptor))
     }
 
     pub(super) fn violation(&self, context: FunctionContext<'_>, why: Check, key: &[Datum]) -> SqlError {
@@ -303,12 +320,12 @@ impl<'c> KeyEvents<'c> {
             return Ok(events);
         }
 
-        for key in table.foreign_keys.iter().filter(|_| command != Command::Delete) {
+        for key in table.foreign_keys.iter().filter(|key| command != Command::Delete && !key.not_enforced) {
             events.outgoing.push(ForeignKey::new(&running.catalog, table, key)?);
         }
         for (referring, key) in running.catalog.references_to(table.id).take_while(|_| command != Command::Insert) {
             // The key of a partitioned table acts for its clones.
-            if key.parent.is_none() {
+            if key.parent.is_none() && !key.not_enforced {
                 let key = ForeignKey::new(&running.catalog, referring, key)?;
                 let positions = key.referenced_positions_in(table);
                 events.incoming.push((key, positions));
@@ -425,7 +442,7 @@ fn runs_user_code(catalog: &Catalog, table: &Table, key: &ForeignKeyDescriptor, 
         let action = action_of(key, is_update);
         let updates = is_update || action != ReferentialAction::Cascade;
         let command = if updates { Command::Update } else { Command::Delete };
-        if !action.writes() || !seen.insert((table.id, command)) {
+        if !action.writes() || key.not_enforced || !seen.insert((table.id, command)) {
             continue;
         }
 

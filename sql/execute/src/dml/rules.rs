@@ -175,6 +175,9 @@ impl Rules {
             if !Box::pin(triggers.before_row(running, old, Some(row))).await? {
                 return Ok(Admission::Skipped);
             }
+            for (value, _) in row.iter_mut().zip(&self.table.columns).filter(|(_, column)| column.is_computed_on_read) {
+                *value = Datum::Null;
+            }
         }
         self.generate(running, old, row).await?;
         let is_outside = self.table.is_partition() && !Box::pin(self.is_in_partition(running, row)).await?;
@@ -389,16 +392,13 @@ impl Rules {
     pub(crate) fn verify_without_routines(&self, row: &[Datum], context: FunctionContext<'_>) -> Result<(), SqlError> {
         let (table, context) = (&self.table, &EvalContext { row, ..EvalContext::new(context) });
         for (position, (column, value)) in table.columns.iter().zip(context.row).enumerate() {
-            if value.is_null() && !column.nullable && !self.unread.contains(&position) {
-                let error = SqlError::new(
-                    code::NOT_NULL_VIOLATION,
-                    format!(
-                        "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
-                        column.name, table.name
-                    ),
-                )
-                .column(&column.name);
-                return Err(self.with_failing_row(error, row, context.functions));
+            if value.is_null() && !column.nullable && !column.is_computed_on_read && !self.unread.contains(&position) {
+                return Err(self.null_violation(position, row, context.functions));
+            }
+        }
+        for (position, value) in &self.required {
+            if value.eval_ref(context)?.is_null() {
+                return Err(self.null_violation(*position, row, context.functions));
             }
         }
         for (name, check) in &self.checks {
@@ -408,6 +408,12 @@ impl Rules {
             }
         }
         Ok(())
+    }
+
+    fn null_violation(&self, position: usize, row: &[Datum], context: FunctionContext<'_>) -> SqlError {
+        let (table, column) = (&self.table.name, &self.table.columns[position].name);
+        let message = format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
+        self.with_failing_row(SqlError::new(code::NOT_NULL_VIOLATION, message).column(column), row, context)
     }
 
     fn check_violation(&self, name: &str, row: &[Datum], context: FunctionContext<'_>) -> SqlError {

@@ -18,7 +18,7 @@ use crate::codec::{key_prefix, possible_span, row_key_of_entry};
 use crate::large_values::ValueLoader;
 
 /// How many searches are under way at a time.
-const SEARCHES_AT_ONCE: usize = 32;
+pub(super) const SEARCHES_AT_ONCE: usize = 32;
 
 /// The limits of one request of a [`PrefixSearch`].
 const SPANS_A_REQUEST: usize = 1024;

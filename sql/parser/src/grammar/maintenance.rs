@@ -1,7 +1,7 @@
 //! VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. An option with any value but false is on.
 
 use sql_error::SqlError;
-use sqlparser::ast::ObjectType;
+use sqlparser::ast::{ObjectName, ObjectType};
 
 use super::{Grammar, Result};
 use crate::statement::{Maintained, StatementKind};
@@ -90,12 +90,15 @@ impl Grammar<'_, '_> {
         Ok((!options.is_empty()).then(|| options.into_iter().flatten().collect()))
     }
 
-    /// `[table [(column, …)], …]`.
+    /// `[[ONLY] table [(column, …)], …]`.
     fn maintained_tables(&mut self) -> Result<Vec<Maintained>> {
         if self.at_end() {
             return Ok(Vec::new());
         }
-        self.list(|grammar| Ok(Maintained::Relation(grammar.qualified_name()?, grammar.optional_tuple(Self::name)?)))
+        self.list(|grammar| {
+            let (only, name) = (grammar.at("only"), grammar.table_name()?);
+            Ok(Maintained::Relation { name, columns: grammar.optional_tuple(Self::name)?, only })
+        })
     }
 
     fn reindex(&mut self) -> Result<StatementKind> {
@@ -110,11 +113,12 @@ impl Grammar<'_, '_> {
         let concurrently = self.take("concurrently") || options.iter().flatten().any(|option| option == "concurrently");
 
         let Some(kind) = kind else {
-            let objects = vec![Maintained::Database(self.name()?)];
+            let objects = if self.at_end() { Vec::new() } else { vec![Maintained::Database(self.name()?)] };
             return Ok(StatementKind::Maintenance { tag: "REINDEX", why: "system catalogs have no indexes", objects });
         };
         let name = match kind {
             ObjectType::Index | ObjectType::Table => self.qualified_name()?,
+            ObjectType::Database if self.at_end() => ObjectName(Vec::new()),
             _ => vec![self.name()?].into(),
         };
         Ok(StatementKind::Table(Box::new(TableStatement::Reindex { kind, concurrently, name })))
@@ -133,7 +137,7 @@ impl Grammar<'_, '_> {
         };
         Ok(vec![match index {
             Some(index) => Maintained::Index(table, index),
-            None => Maintained::Relation(table, Vec::new()),
+            None => Maintained::Relation { name: table, columns: Vec::new(), only: false },
         }])
     }
 }

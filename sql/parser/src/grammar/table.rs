@@ -96,11 +96,12 @@ impl Grammar<'_, '_> {
     fn table_element(&mut self) -> Result<TableElement> {
         if self.at_constraint() {
             let mut element = self.table_constraint()?;
-            if let TableElement::Constraint(constraint @ (TableConstraint::Check(_) | TableConstraint::ForeignKey(_))) =
-                &mut element
+            if let TableElement::Constraint(
+                constraint @ (TableConstraint::Check(_) | TableConstraint::ForeignKey(_) | TableConstraint::NotNull(_)),
+            ) = &mut element
             {
                 // A new table is empty, so the constraint is valid all the same.
-                self.not_valid(constraint);
+                self.not_valid(constraint)?;
             }
             return Ok(element);
         }
@@ -123,8 +124,26 @@ impl Grammar<'_, '_> {
 
     fn column_definition(&mut self) -> Result<ColumnDef> {
         let (name, data_type) = (self.name()?, self.data_type()?);
+        let storage = self.behind("storage", Self::storage_mode)?;
         self.refuse_any("", &["compression", "options"])?;
-        self.column_with_options(name, data_type)
+
+        let mut column = self.column_with_options(name, data_type)?;
+        column.options.extend(storage.map(|mode| ColumnOptionDef { name: None, option: ColumnOption::Storage(mode) }));
+        Ok(column)
+    }
+
+    /// `None` for DEFAULT.
+    fn storage_mode(&mut self) -> Result<Option<Ident>> {
+        if self.take("default") { Ok(None) } else { self.name().map(Some) }
+    }
+
+    /// What follows SET STATISTICS; -1 for DEFAULT.
+    pub(super) fn statistics_target(&mut self) -> Result<i32> {
+        if self.take("default") {
+            return Ok(-1);
+        }
+        let sign = self.choose([("-", -1), ("+", 1)]).unwrap_or(1);
+        Ok(sign * i32::try_from(self.integer()?).unwrap_or(i32::MAX))
     }
 
     fn column_with_options(&mut self, name: Ident, data_type: DataType) -> Result<ColumnDef> {
@@ -140,16 +159,16 @@ impl Grammar<'_, '_> {
     }
 
     pub(super) fn column_option(&mut self, column: &Ident) -> Result<Option<ColumnOption>> {
-        let own_column = |_: &mut Self| Ok(vec![IndexColumn::from(column.clone())]);
+        let own_column = |_: &mut Self| Ok((vec![IndexColumn::from(column.clone())], false));
         Ok(Some(match self.peek() {
             "primary" => ColumnOption::PrimaryKey(self.key(None, own_column)?),
             "unique" => ColumnOption::Unique(self.key(None, own_column)?),
             "check" => ColumnOption::Check(self.check_constraint(None)?),
-            "references" => ColumnOption::ForeignKey(self.references(None, vec![column.clone()])?),
+            "references" => ColumnOption::ForeignKey(self.references(None, (vec![column.clone()], false))?),
             "generated" => self.generated()?,
             "as" if self.at("as (") => self.generation_expression()?,
             _ if self.take("not visible") => ColumnOption::NotVisible,
-            "not" => self.expect("not null").map(|()| ColumnOption::NotNull)?,
+            "not" => self.expect("not null").map(|()| ColumnOption::NotNull { no_inherit: self.take("no inherit") })?,
             _ if self.take("null") => ColumnOption::Null,
             _ if self.take("default") => ColumnOption::Default(self.restricted_expression()?),
             _ if self.take("collate") => ColumnOption::Collation(self.qualified_name()?),
@@ -157,7 +176,7 @@ impl Grammar<'_, '_> {
         }))
     }
 
-    /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) STORED`.
+    /// `GENERATED {ALWAYS | BY DEFAULT} AS IDENTITY [(clause …)]`, or `GENERATED ALWAYS AS (expression) …`.
     fn generated(&mut self) -> Result<ColumnOption> {
         self.advance();
         let generated_as = self.generated_when()?;
@@ -170,11 +189,12 @@ impl Grammar<'_, '_> {
         Ok(ColumnOption::Identity(generated_as, Box::new(self.identity()?)))
     }
 
-    /// `AS (expression) STORED`. As in CockroachDB, GENERATED ALWAYS is optional before it.
+    /// `AS (expression) [STORED | VIRTUAL]`. As in CockroachDB, GENERATED ALWAYS is optional before it.
     fn generation_expression(&mut self) -> Result<ColumnOption> {
         self.expect("as")?;
         let expr = self.parenthesized(Self::expression)?;
-        self.expect("stored").map(|()| ColumnOption::Generated(expr))
+        let is_stored = self.choose([("stored", true), ("virtual", false)]) == Some(true);
+        Ok(ColumnOption::Generated { expr, is_stored })
     }
 
     /// `TABLE [IF EXISTS] table {change, … | RENAME …}`, or what Meridian can do with a table's ranges.
@@ -218,9 +238,7 @@ impl Grammar<'_, '_> {
                 _ if grammar.take("of") => Ok(TableChange::OfType(Some(grammar.qualified_name()?))),
                 _ if grammar.take("not of") => Ok(TableChange::OfType(None)),
                 _ if grammar.take("add") => grammar.addition(),
-                _ if grammar.take("alter constraint") => {
-                    Ok(TableChange::Deferrability(grammar.name()?, grammar.characteristics()?))
-                }
+                _ if grammar.take("alter constraint") => grammar.change_of_constraint(),
                 _ if grammar.take("alter") => grammar.change_of_column(),
                 _ if grammar.take("reset") => grammar.tuple(Self::parameter_name).map(TableChange::ResetOptions),
                 "enable" | "disable" | "force" | "no" => grammar.enable_or_disable(),
@@ -301,7 +319,7 @@ impl Grammar<'_, '_> {
             return Ok(match self.table_constraint()? {
                 TableElement::Exclusion(exclusion) => TableChange::AddExclusion(exclusion),
                 TableElement::Constraint(mut constraint) => {
-                    TableChange::AddConstraint { not_valid: self.not_valid(&mut constraint), constraint }
+                    TableChange::AddConstraint { not_valid: self.not_valid(&mut constraint)?, constraint }
                 }
                 _ => unreachable!("it is a constraint"),
             });
@@ -326,10 +344,9 @@ impl Grammar<'_, '_> {
 
     fn tuning_change(&mut self) -> Result<Option<TuningChange>> {
         Ok(Some(if self.take("set statistics") {
-            let sign = self.choose([("-", -1), ("+", 1)]).unwrap_or(1);
-            TuningChange::Statistics(sign * i32::try_from(self.integer()?).unwrap_or(i32::MAX))
+            TuningChange::Statistics(self.statistics_target()?)
         } else if self.take("set storage") {
-            TuningChange::Storage(self.name()?)
+            TuningChange::Storage(self.storage_mode()?)
         } else if self.at("set (") {
             self.advance();
             TuningChange::SetOptions(self.storage_parameters()?)
@@ -355,6 +372,9 @@ impl Grammar<'_, '_> {
         let column_name = self.name()?;
         if let Some(change) = self.tuning_change()? {
             return Ok(TableChange::Tune(column_name, change));
+        }
+        if let Some(expr) = self.behind("set expression as", |grammar| grammar.parenthesized(Self::expression))? {
+            return Ok(TableChange::SetExpression(column_name, expr));
         }
         if self.take("drop expression") {
             return Ok(TableChange::DropExpression(column_name, self.if_exists()));

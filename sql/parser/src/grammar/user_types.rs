@@ -104,6 +104,12 @@ impl Grammar<'_, '_> {
             TypeChange::SetDefault(Some(Box::new(self.expression()?)))
         } else if self.take("add") {
             let name = self.behind("constraint", Self::name)?;
+            if self.take("not null") {
+                if self.at("not valid") {
+                    return Err(super::constraint::cannot_be_marked("NOT NULL", "NOT VALID"));
+                }
+                return Ok(TypeChange::AddNotNull(name));
+            }
             self.expect("check")?;
             let condition = Box::new(self.parenthesized(Self::expression)?);
             TypeChange::AddCheck { name, condition, not_valid: self.take("not valid") }

@@ -2,7 +2,11 @@
 
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::{Relation, index_columns, shown_indexes};
-use sql_catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table, TableDescriptor};
+use sql_catalog::{
+    CheckDescriptor, ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, NotNullConstraint, ReferentialAction,
+    Table, TableDescriptor,
+};
+use sql_context::names::quote_identifier;
 
 use super::index::{include_clause, keys, nulls_clause, predicate};
 use super::{column_names, with_clause};
@@ -11,6 +15,10 @@ use crate::deparse::{Style, operator_name};
 
 /// The constraint with this OID. A key constraint has the OID of its index.
 pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<String> {
+    if id >= NotNullConstraint::FIRST_OID {
+        return not_null_by_id(context, id);
+    }
+
     let mut domain_checks = context.types().filter_map(|ty| ty.domain()).flat_map(|domain| &domain.checks);
     match domain_checks.find(|check| check.id == id) {
         Some(found) => Some(check(context, found, None, style)),
@@ -19,6 +27,28 @@ pub(crate) fn definition(context: &Context, id: u32, style: Style) -> Option<Str
             None => of_table(context, table, id, style).or_else(|| trigger(table, id)),
         }),
     }
+}
+
+/// The NOT NULL constraint with this OID, of a table or a domain.
+fn not_null_by_id(context: &Context, id: u32) -> Option<String> {
+    let mut domains = context.types().filter(|ty| ty.domain().is_some_and(|domain| domain.not_null));
+    if domains.any(|ty| NotNullConstraint::oid(ty.id, 0) == id) {
+        return Some("NOT NULL".to_owned());
+    }
+    let column = context.tables().find_map(|table| {
+        let mut columns = table.columns.iter().filter(|column| column.has_not_null() && !column.hidden);
+        columns.find(|column| NotNullConstraint::oid(table.id, column.id) == id)
+    });
+    column.map(not_null)
+}
+
+pub(super) fn not_null(column: &ColumnDescriptor) -> String {
+    let inheritance = if column.not_null.no_inherit { " NO INHERIT" } else { "" };
+    format!(
+        "NOT NULL {}{inheritance}{}",
+        quote_identifier(&column.name),
+        validity_clause(column.not_null.not_valid, false)
+    )
 }
 
 /// A dumped index has no implicit region column, so a dumped foreign key cannot reference one.
@@ -49,17 +79,18 @@ pub(super) fn of_table(context: &Context, table: &Table, id: u32, style: Style) 
 fn check(context: &Context, check: &CheckDescriptor, table: Option<&TableDescriptor>, style: Style) -> String {
     let condition = Printer(context).styled(&check.expression, table, style);
     let inheritance = if check.no_inherit { " NO INHERIT" } else { "" };
-    format!("CHECK ({condition}){inheritance}{}", validity_clause(check.not_valid))
+    format!("CHECK ({condition}){inheritance}{}", validity_clause(check.not_valid, check.not_enforced))
 }
 
 fn key(context: &Context, table: &Table, index: &IndexDescriptor, style: Style) -> String {
     let keys = keys(context, table, index, style);
     let deferral = index.deferrability.clause();
 
-    let Some(exclusion) = &index.exclusion else {
+    let Some(exclusion) = index.exclusion.as_ref().filter(|exclusion| !exclusion.is_temporal_key) else {
         let kind = if table.is_primary_constraint(index) { "PRIMARY KEY" } else { "UNIQUE" };
         let clauses = format!("{}{}{deferral}", index.sharding_clause(), include_clause(table, index));
-        return format!("{kind}{} ({}){clauses}", nulls_clause(index), keys.join(", "));
+        let overlaps = if index.is_temporal_key() { " WITHOUT OVERLAPS" } else { "" };
+        return format!("{kind}{} ({}{overlaps}){clauses}", nulls_clause(index), keys.join(", "));
     };
 
     let elements = keys
@@ -88,14 +119,14 @@ fn foreign_key(context: &Context, table: &Table, key: &ForeignKeyDescriptor) -> 
 
     Some(format!(
         "FOREIGN KEY ({}) REFERENCES {}({}){}{}{}{}{}",
-        column_names(table, &key.columns),
+        key_columns(table, &key.columns, key.has_period),
         context.display_name(&Relation::Table(referenced.clone())),
-        column_names(referenced, &key.referenced_columns),
+        key_columns(referenced, &key.referenced_columns, key.has_period),
         if key.is_match_full { " MATCH FULL" } else { "" },
         action("UPDATE", key.on_update),
         action("DELETE", key.on_delete) + &set.unwrap_or_default(),
         key.deferrability.clause(),
-        validity_clause(key.not_valid),
+        validity_clause(key.not_valid, key.not_enforced),
     ))
 }
 
@@ -104,6 +135,18 @@ fn trigger(table: &Table, id: u32) -> Option<String> {
     Some(format!("TRIGGER{}", found.deferrability.clause()))
 }
 
-fn validity_clause(not_valid: bool) -> &'static str {
-    if not_valid { " NOT VALID" } else { "" }
+/// The columns of a foreign key.
+fn key_columns(table: &Table, ids: &[u32], has_period: bool) -> String {
+    match ids.split_last_chunk::<1>().filter(|_| has_period) {
+        Some((others, period)) => format!("{}, PERIOD {}", column_names(table, others), column_names(table, period)),
+        None => column_names(table, ids),
+    }
+}
+
+fn validity_clause(not_valid: bool, not_enforced: bool) -> &'static str {
+    match (not_valid, not_enforced) {
+        (_, true) => " NOT ENFORCED",
+        (true, _) => " NOT VALID",
+        _ => "",
+    }
 }

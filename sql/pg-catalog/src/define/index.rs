@@ -43,7 +43,11 @@ pub(crate) fn expressions(context: &Context, table: &Table, index: &IndexDescrip
 }
 
 pub(super) fn head(index: &IndexDescriptor) -> String {
-    format!("CREATE {}INDEX {} ON", if index.unique { "UNIQUE " } else { "" }, quote_identifier(&index.name))
+    format!(
+        "CREATE {}INDEX {} ON",
+        if index.is_declared_unique() { "UNIQUE " } else { "" },
+        quote_identifier(&index.name)
+    )
 }
 
 /// Everything after the access method.

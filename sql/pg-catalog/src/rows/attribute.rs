@@ -27,7 +27,7 @@ struct Attribute<'a> {
     missing: Option<&'a str>,
     tuning: Option<&'a ColumnTuning>,
     identity: &'static str,
-    is_generated: bool,
+    generated: &'static str,
     is_local: bool,
     inheritance_count: usize,
     acl: &'a Acl,
@@ -46,18 +46,25 @@ impl<'a> Attribute<'a> {
             missing: None,
             tuning: None,
             identity: "",
-            is_generated: false,
+            generated: "",
             is_local: true,
             inheritance_count: 0,
             acl: &Acl(None),
         }
     }
 
-    fn of(relation: u32, column: &'a ColumnDescriptor) -> Self {
+    /// Version 15 has no virtual columns. Its pg_dump keeps their values if it takes them for stored ones, and prints the
+    /// qualifiers of a NOT NULL constraint only if that is [listed apart](sql_catalog::TableDescriptor::listed_not_nulls).
+    fn of(relation: u32, column: &'a ColumnDescriptor, version: PostgresVersion) -> Self {
+        let is_current = version >= PostgresVersion::V18;
         Attribute {
-            not_null: !column.nullable,
+            not_null: column.has_not_null() && (is_current || !column.not_null.has_qualifiers()),
             has_default: has_default(column) || column.generated.is_some(),
-            is_generated: column.generated.is_some(),
+            generated: match column.generated {
+                Some(_) if column.is_computed_on_read && is_current => "v",
+                Some(_) => "s",
+                None => "",
+            },
             missing: column.missing.as_deref(),
             tuning: Some(&column.tuning),
             is_local: !column.only_inherited,
@@ -127,7 +134,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
             Datum::Bool(attribute.has_default),
             Datum::Bool(attribute.missing.is_some()),
             text(attribute.identity),
-            text(if attribute.is_generated { "s" } else { "" }),
+            text(attribute.generated),
             Datum::Bool(attribute.is_local),
             int4(attribute.inheritance_count),
             oid(collation_id(&attribute.ty)),
@@ -173,7 +180,7 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         all.extend(listed_columns(context, table).map(|column| Attribute {
             inheritance_count: context.catalog.column_inheritance_count(table, &column.name),
             dimensions: if table.kind().has_query() { Some(0) } else { column.array_dimensions },
-            ..Attribute::of(table.id, column)
+            ..Attribute::of(table.id, column, context.session.settings.postgres_version())
         }));
         for index in shown_indexes(table) {
             let columns = index_columns(table, index).into_iter().enumerate();

@@ -3,8 +3,8 @@
 use sql_catalog::pg_catalog::context::{attribute_number, index_columns, shown_indexes};
 use sql_catalog::pg_catalog::input_type;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
-use sql_context::Row;
+use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, NotNullConstraint, Table};
+use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType};
 
 use super::builtin::operators;
@@ -12,7 +12,7 @@ use super::{Rows, char, int2, int4, oid, optional, text};
 use crate::{Printer, Selection};
 
 /// The columns of `pg_constraint` that there is something to say in.
-const TOLD: [&str; 25] = [
+const TOLD: [&str; 27] = [
     "oid",
     "conname",
     "connamespace",
@@ -38,12 +38,14 @@ const TOLD: [&str; 25] = [
     "conppeqop",
     "conffeqop",
     "conexclop",
+    "conenforced",
+    "conperiod",
 ];
 
 pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let numbers = |ids: Vec<usize>| Datum::array(PgType::Int2, ids.into_iter().map(int2).collect());
     let of_ids = |ids: &[u32]| numbers(ids.iter().map(|id| *id as usize).collect());
-    let mut rows = Rows::new(table, TOLD).with_fixed(table, [("conenforced", super::TRUE)]);
+    let mut rows = Rows::new(table, TOLD);
     for user in selection.tables(context) {
         for (id, name, when) in user.constraints().filter(|(id, ..)| !user.is_provisional(*id)) {
             let index = shown_indexes(user).find(|index| index.id == id);
@@ -51,15 +53,8 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
             let foreign = user.foreign_keys.iter().find(|key| key.id == id);
             let (kind, key, not_valid) = match (index, check, foreign) {
                 (Some(index), ..) => {
-                    let kind = if index.exclusion.is_some() { 'x' } else { 'u' };
-                    let key = numbers(
-                        index_columns(user, index)
-                            .into_iter()
-                            .take(index.declared_columns().len())
-                            .map(attribute_number)
-                            .collect(),
-                    );
-                    (if user.is_primary_constraint(index) { 'p' } else { kind }, key, false)
+                    let columns = index_columns(user, index).into_iter().take(index.declared_columns().len());
+                    (key_kind(user, index, table.since), numbers(columns.map(attribute_number).collect()), false)
                 }
                 (_, Some(check), _) => ('c', of_ids(&check.expression.own_columns()), check.not_valid),
                 (.., Some(key)) => ('f', of_ids(&key.columns), key.not_valid),
@@ -99,10 +94,62 @@ pub(super) fn pg_constraint(table: &SystemTable, context: &Context, selection: &
                 referenced,
                 own,
                 index.and_then(|index| exclusion_operators(user, index)).unwrap_or_default(),
+                Datum::Bool(
+                    !check.is_some_and(|check| check.not_enforced) && !foreign.is_some_and(|key| key.not_enforced),
+                ),
+                Datum::Bool(
+                    index.is_some_and(IndexDescriptor::is_temporal_key) || foreign.is_some_and(|key| key.has_period),
+                ),
             ]);
         }
     }
-    [rows.finish(), super::user_types::domain_constraints(table, context)].concat()
+    [rows.finish(), not_nulls(table, context, selection), super::user_types::domain_constraints(table, context)]
+        .concat()
+}
+
+/// `contype`. pg_dump 15 would print a temporal key without WITHOUT OVERLAPS, unless it takes it for an exclusion constraint.
+fn key_kind(table: &Table, index: &IndexDescriptor, version: PostgresVersion) -> char {
+    match index.exclusion {
+        Some(_) if !index.is_temporal_key() || version < PostgresVersion::V18 => 'x',
+        _ if table.is_primary_constraint(index) => 'p',
+        _ => 'u',
+    }
+}
+
+fn not_nulls(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
+    let names = [
+        "oid",
+        "conname",
+        "connamespace",
+        "convalidated",
+        "conrelid",
+        "coninhcount",
+        "conislocal",
+        "connoinherit",
+        "conkey",
+    ];
+    let kind = if table.since >= PostgresVersion::V18 { 'n' } else { 'c' };
+    let mut rows = Rows::new(table, names)
+        .with_fixed(table, ["confupdtype", "confdeltype", "confmatchtype"].map(|name| (name, char(' '))))
+        .with_fixed(table, [("contype", char(kind)), ("conenforced", super::TRUE)]);
+
+    for user in selection.tables(context) {
+        for NotNullConstraint { id, name, column } in user.listed_not_nulls(table.since) {
+            let count = context.catalog.not_null_inheritance_count(user, &column.name);
+            rows.push([
+                oid(id),
+                text(name),
+                oid(user.schema_id),
+                Datum::Bool(!column.nullable),
+                oid(user.id),
+                int4(count),
+                Datum::Bool(column.not_null.is_local || count == 0),
+                Datum::Bool(column.not_null.no_inherit),
+                Datum::array(PgType::Int2, vec![int2(column.id as usize)]),
+            ]);
+        }
+    }
+    rows.finish()
 }
 
 /// `conparentid`, `coninhcount`, `conislocal` and `connoinherit` of a table's constraint.
@@ -124,8 +171,10 @@ fn equality_operators(context: &Context, table: &Table, key: &ForeignKeyDescript
         |table: &Table, ids: &[u32]| Vec::from_iter(ids.iter().filter_map(|id| Some(table.column_by_id(*id)?.ty)));
     let referenced = types(context.catalog.table(key.referenced_table)?, &key.referenced_columns);
     let own = types(table, &key.columns);
+    let symbol = |place: usize| if key.has_period && place + 1 == own.len() { "&&" } else { "=" };
     Some([(&referenced, &own), (&referenced, &referenced), (&own, &own)].map(|(left, right)| {
-        Datum::array(PgType::Oid, left.iter().zip(right).map(|(left, right)| operator("=", *left, *right)).collect())
+        let pairs = left.iter().zip(right).enumerate();
+        Datum::array(PgType::Oid, pairs.map(|(place, (left, right))| operator(symbol(place), *left, *right)).collect())
     }))
 }
 

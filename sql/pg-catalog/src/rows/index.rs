@@ -59,7 +59,7 @@ pub(super) fn pg_index(table: &SystemTable, context: &Context, selection: &Selec
                 oid(user.id),
                 int2(columns.len()),
                 int2(keys.len()),
-                Datum::Bool(index.unique),
+                Datum::Bool(index.is_declared_unique()),
                 Datum::Bool(user.is_primary_constraint(index)),
                 Datum::Bool(index.deferrability.is_immediate()),
                 Datum::Bool(index.is_clustered),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::pg_catalog::context::{index_columns, listed_columns, shown_columns, shown_indexes, system_schema_id};
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, SUPERUSER_OID, Table};
-use sql_context::Row;
+use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, ForeignKeyDescriptor, SUPERUSER_OID, Table};
+use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
 use super::roles::acl_of;
@@ -155,12 +155,15 @@ fn unlogged_relations(context: &Context) -> BTreeSet<u32> {
     ids
 }
 
-/// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. psql shows foreign keys only if it has.
+/// Whether a table would have triggers in PostgreSQL, which checks some constraints by them. Up to version 17, psql shows
+/// foreign keys, and pg_dump dumps them, only if it has.
 fn has_triggers(context: &Context, id: u32) -> bool {
+    let is_old = context.session.settings.postgres_version() < PostgresVersion::V18;
+    let has_key_triggers = |key: &ForeignKeyDescriptor| is_old || !key.not_enforced;
     context.catalog.table(id).is_some_and(|table| {
         !table.triggers.is_empty()
-            || !table.foreign_keys.is_empty()
-            || context.catalog.references_to(id).next().is_some()
+            || table.foreign_keys.iter().any(has_key_triggers)
+            || context.catalog.references_to(id).any(|(_, key)| has_key_triggers(key))
             || table.indexes.iter().any(|index| !index.deferrability.is_immediate())
     })
 }
@@ -247,7 +250,10 @@ fn user_table<'c>(context: &Context, table: &'c Table) -> Class<'c> {
         is_partition: table.is_partition(),
         has_children: context.catalog.has_children(table.id),
         columns: listed_columns(context, table).map(|column| column.id as usize).max().unwrap_or(0),
-        checks: table.checks.len(),
+        checks: match context.session.settings.postgres_version() {
+            PostgresVersion::V15 => table.checks.len() + table.listed_not_nulls(PostgresVersion::V15).len(),
+            _ => table.checks.len(),
+        },
         has_indexes: shown_indexes(table).next().is_some(),
         options: option_list(&table.options),
     }

@@ -11,6 +11,7 @@ use sql_context::Row;
 use sql_types::{Datum, PgType, to_text};
 
 use super::{Context, FALSE, Rows, SystemTable, char, int2, int4, oid, optional, text, texts};
+use crate::define::statistics::expressions;
 
 pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = [
@@ -136,7 +137,8 @@ fn distinct_values(column: &ColumnDescriptor, found: &ColumnStatistics, rows: u6
 }
 
 pub(super) fn pg_statistic_ext(system: &SystemTable, context: &Context) -> Vec<Row> {
-    let names = ["oid", "stxrelid", "stxname", "stxnamespace", "stxowner", "stxstattarget", "stxkeys", "stxkind"];
+    let names =
+        ["oid", "stxrelid", "stxname", "stxnamespace", "stxowner", "stxstattarget", "stxkeys", "stxkind", "stxexprs"];
     let mut rows = Rows::new(system, names);
     for (table, object) in context.statistics_objects() {
         rows.push([
@@ -145,9 +147,10 @@ pub(super) fn pg_statistic_ext(system: &SystemTable, context: &Context) -> Vec<R
             text(&object.name),
             oid(table.schema_id),
             oid(table.owner),
-            super::attribute::statistics_target(system, None),
+            super::attribute::statistics_target(system, object.target.map(i32::from)),
             Datum::vector(PgType::Int2, object.columns.iter().map(|id| int2(*id as usize)).collect()),
             kinds(object),
+            optional((!object.expressions.is_empty()).then(|| expressions(context, table, object).join(", "))),
         ]);
     }
     rows.finish()
@@ -216,7 +219,8 @@ pub(super) fn pg_stats_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
 }
 
 fn kinds(object: &StatisticsDescriptor) -> Datum {
-    array(PgType::QChar, object.kinds.iter().map(|kind| char(kind.letter())))
+    let letters = object.kinds.iter().map(|kind| kind.letter()).chain(object.expressions.first().map(|_| 'e'));
+    Datum::array(PgType::QChar, letters.map(char).collect())
 }
 
 /// NULL for none.

@@ -2,8 +2,8 @@
 
 use sql_catalog::pg_catalog::context::collation_id;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{PG_CATALOG_OID, TypeDefinition, TypeDescriptor};
-use sql_context::Row;
+use sql_catalog::{NotNullConstraint, PG_CATALOG_OID, TypeDefinition, TypeDescriptor};
+use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType, Type};
 
 use super::attribute::{array_dimensions, declared_typmod, physical};
@@ -165,6 +165,13 @@ pub(super) fn pg_range(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
+/// The name of a domain's NOT NULL constraint, which the catalogs list from version 17 on.
+pub(super) fn listed_not_null(context: &Context, ty: &TypeDescriptor) -> Option<String> {
+    ty.domain()
+        .filter(|_| context.session.settings.postgres_version() >= PostgresVersion::V18)?
+        .not_null_constraint(&ty.name)
+}
+
 /// The rows of `pg_constraint` that are about domains.
 pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<Row> {
     let names = ["oid", "conname", "connamespace", "contype", "convalidated", "contypid", "conislocal", "conbin"];
@@ -179,6 +186,10 @@ pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<
                 text(Printer(context).expression(&check.expression, None)),
             );
             rows.push([oid(check.id), name, oid(ty.schema_id), char('c'), is_valid, oid(ty.id), TRUE, condition]);
+        }
+        if let Some(name) = listed_not_null(context, ty) {
+            let id = NotNullConstraint::oid(ty.id, 0);
+            rows.push([oid(id), text(name), oid(ty.schema_id), char('n'), TRUE, oid(ty.id), TRUE, Datum::Null]);
         }
     }
     rows.finish()

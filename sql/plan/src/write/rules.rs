@@ -50,6 +50,7 @@ impl RulesPlan {
             generated: computed_columns(bound.generated, &bound.columns),
             predicates: computed_columns(bound.predicates, &bound.columns),
             index_expressions: computed_columns(bound.index_expressions, &bound.columns),
+            required: bound.required,
             checks: bound.checks,
             waiting_checks: bound.waiting_checks.into_iter().map(|(name, check)| (name, check.into())).collect(),
             triggers: bound.triggers.map(TriggersPlan::new),

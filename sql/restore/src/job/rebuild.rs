@@ -177,7 +177,7 @@ impl Rebuild<'_> {
             TableDescriptor { indexes: Vec::new(), checks: Vec::new(), ..self.table.new.descriptor().clone() };
         table.columns.retain(|column| !column.is_virtual());
         for column in table.columns.iter_mut().filter(|column| !self.table.stale_columns.contains(&column.id)) {
-            column.generated = None;
+            column.generated.take_if(|_| !column.is_computed_on_read);
         }
         table
     }

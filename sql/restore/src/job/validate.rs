@@ -118,6 +118,6 @@ fn with_doubtful_constraints(restored: &RestoredTable) -> TableDescriptor {
 
     table.indexes.retain(|index| (index.unique || index.exclusion.is_some()) && !restored.new.has_expressions(index));
     table.columns.retain(|column| !column.is_virtual());
-    table.columns.iter_mut().for_each(|column| column.generated = None);
+    table.columns.iter_mut().filter(|column| !column.is_computed_on_read).for_each(|column| column.generated = None);
     table
 }

@@ -132,7 +132,8 @@ fn connect_key(draft: &mut Draft<'_>, table: &TableDescriptor, key: &mut Foreign
 
     let is_key = |index: &&IndexDescriptor| {
         !referenced.kind().has_query()
-            && index.has_unique_keys()
+            && index.deferrability.is_immediate()
+            && if key.has_period { index.is_temporal_key() } else { index.unique }
             && sql_schema::is_key_of(index, &key.referenced_columns)
             && draft.target.is_index_valid(&referenced, index)
     };

@@ -43,6 +43,14 @@ fn detach_orphans(draft: &mut Draft<'_>) {
     for object in draft.objects.values_mut() {
         let Descriptor::Table(table) = object else { continue };
         table.triggers.retain(|trigger| !clones.contains(&trigger.id));
+        for position in 0..table.columns.len() {
+            let column = &table.columns[position];
+            if source.has_inherited_identity(table, column)
+                && column.sequence_id.is_some_and(|id| !restored.contains(&id))
+            {
+                (table.columns[position].identity, table.columns[position].sequence_id) = (None, None);
+            }
+        }
         let missing = Vec::from_iter(table.parents.iter().copied().filter(|id| !restored.contains(id)));
         if missing.is_empty() {
             continue;
@@ -224,6 +232,7 @@ fn remove_table_part(
             let column = table.columns.iter_mut().find(|column| column.id == id)?;
             column.default.take().or_else(|| column.generated.take())?;
             column.sequence_id = None;
+            column.is_computed_on_read = false;
             (format!("the expression for column \"{}\"", column.name), of_expression)
         }
         Part::Index(id) => {
@@ -233,6 +242,10 @@ fn remove_table_part(
         }
         Part::Trigger(id) => {
             (format!("trigger \"{}\"", take(&mut table.triggers, |trigger| trigger.id == id)?.name), SKIP_ROUTINES)
+        }
+        Part::Statistics(id) => {
+            let object = take(&mut table.statistics, |object| object.id == id)?;
+            (format!("statistics object \"{}\"", object.name), of_expression)
         }
         Part::Policy(id) => {
             let policy = take(&mut table.row_security.policies, |policy| policy.id == id)?;

@@ -43,7 +43,9 @@ pub(super) async fn find(
         ObjectTarget::Part(part) => return find_part(ddl, part),
         ObjectTarget::Constraint(name, table) => {
             let table = find_relation(&ddl.catalog(), &ddl.view(), &name_parts(table)?)?;
-            return Ok(ObjectAddress::new(table.id, Part::Constraint(constraint_named(&table, &normalize(name))?)));
+            let name = normalize(name);
+            let id = table.not_null_named(&name).map_or_else(|| constraint_named(&table, &name), |own| Ok(own.id))?;
+            return Ok(ObjectAddress::new(table.id, Part::Constraint(id)));
         }
         ObjectTarget::Statistics(name) => {
             let (table, position) = find_statistics(ddl, name).await?;

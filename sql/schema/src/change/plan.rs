@@ -43,7 +43,9 @@ impl ChangePlan {
     /// Whether the rows need a scan for NOT NULL and CHECK. A rewrite checks them as it copies.
     pub fn validates_rows(&self) -> bool {
         let may_be_null = |column: &ColumnDescriptor| {
-            self.source.column_by_id(column.id).map_or(column.missing.is_none(), |old| old.nullable)
+            self.source.column_by_id(column.id).map_or(column.missing.is_none(), |old| {
+                old.nullable || old.read_expression() != column.read_expression()
+            })
         };
         !self.is_rewrite()
             && (self.target.columns.iter().any(|column| !column.nullable && may_be_null(column))
@@ -98,7 +100,9 @@ impl ChangePlan {
     /// Whether only the keys change: the target can decode the source's stored rows, and always derives the same entries.
     pub fn only_changes_keys(&self) -> bool {
         let is_unchanged = |new: &ColumnDescriptor| match self.source.column_by_id(new.id) {
-            Some(old) => *old == ColumnDescriptor { nullable: old.nullable, ..new.clone() },
+            Some(old) => {
+                *old == ColumnDescriptor { nullable: old.nullable, not_null: old.not_null.clone(), ..new.clone() }
+            }
             None => new.is_virtual(),
         };
         !self.preserves_row_keys()
@@ -110,7 +114,10 @@ impl ChangePlan {
     pub fn versions_can_coexist(&self) -> bool {
         let mut target = self.target.clone();
         for column in &mut target.columns {
-            column.nullable |= self.source.column_by_id(column.id).is_some_and(|old| old.nullable);
+            if let Some(old) = self.source.column_by_id(column.id) {
+                column.nullable |= old.nullable;
+                column.not_null.clone_from(&old.not_null);
+            }
         }
 
         let rest = |mut table: TableDescriptor| {

@@ -45,6 +45,8 @@ impl Refit<'_> {
                     column.default.iter_mut().chain(&mut column.generated).for_each(|stored| refit(stored, ty));
                 }
                 table.checks.iter_mut().for_each(|check| refit(&mut check.expression, PgType::Bool));
+                let statistics = table.statistics.iter_mut().flat_map(|object| &mut object.expressions);
+                statistics.for_each(|stored| refit(stored, PgType::Unknown));
                 table.queries_mut().for_each(|view| refit(&mut view.query, PgType::Unknown));
             }
             Descriptor::Type(ty) => {

@@ -16,6 +16,7 @@ use crate::definitions;
 use crate::definitions::text_search_objects;
 use crate::descriptors::field_names;
 use crate::objects::ownership;
+use crate::tables::not_null;
 use crate::types::array_dimensions;
 use crate::types::collation;
 
@@ -24,6 +25,10 @@ const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses t
 /// Older nodes would turn it into a UNIQUE constraint.
 const SECONDARY_PRIMARY_KEYS: Feature =
     Feature::catalog_v5("a primary key with DEFERRABLE or default_row_order = row_id");
+
+const UNENFORCED_CONSTRAINTS: Feature = Feature::v6("a NOT ENFORCED constraint");
+const TEMPORAL_KEYS: Feature = Feature::v6("a key WITHOUT OVERLAPS");
+const PARTITIONED_EXCLUSIONS: Feature = Feature::v6("an exclusion constraint on a partitioned table");
 
 const LARGE_VALUES: Feature = Feature::v6("values that are stored apart from their rows");
 
@@ -38,6 +43,7 @@ impl Ddl<'_> {
             self.warning(warning);
         }
 
+        self.settle_not_null_names(&mut descriptor);
         self.clear_if_gated(&mut descriptor, array_dimensions::STORED, array_dimensions::clear);
         self.clear_if_gated(&mut descriptor, field_names::STORED, field_names::clear);
 
@@ -49,6 +55,7 @@ impl Ddl<'_> {
         }
         if let Descriptor::Table(table) = &mut descriptor {
             crate::tables::inheritance::check_descriptor(self, table)?;
+            self.check_columns_and_constraints(table)?;
             self.settle_large_value_span(table);
             prepare_function_indexes(self, table).await?;
             lock_text_search_objects(self, table).await?;
@@ -99,6 +106,33 @@ impl Ddl<'_> {
             Box::pin(crate::change::residency::place_new_indexes(self, id, former)).await?;
         }
         Ok(())
+    }
+
+    /// Keeps the default names of NOT NULL constraints from following a rename. Before their gate opens, no name is stored.
+    fn settle_not_null_names(&self, descriptor: &mut Descriptor) {
+        if let Descriptor::Table(table) = descriptor
+            && let Some(old) = self.table_by_id(table.id)
+        {
+            table.keep_not_null_names(&old);
+        }
+        self.clear_if_gated(descriptor, not_null::NOT_NULL_CONSTRAINTS, not_null::clear_names);
+    }
+
+    /// Checks a table's VIRTUAL columns, and refuses the constraints that older nodes would enforce differently.
+    fn check_columns_and_constraints(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        crate::tables::generated::check_computed_on_read(self, table)?;
+
+        let is_unenforced = table.checks.iter().any(|check| check.not_enforced)
+            || table.foreign_keys.iter().any(|key| key.not_enforced);
+        let has_exclusion = table.indexes.iter().any(|index| index.exclusion.is_some());
+
+        let gates = [
+            (table.columns.iter().any(|column| column.not_null.has_qualifiers()), not_null::NOT_NULL_CONSTRAINTS),
+            (is_unenforced, UNENFORCED_CONSTRAINTS),
+            (table.indexes.iter().any(IndexDescriptor::is_temporal_key), TEMPORAL_KEYS),
+            (table.is_partitioned() && has_exclusion, PARTITIONED_EXCLUSIONS),
+        ];
+        gates.into_iter().filter(|(is_used, _)| *is_used).try_for_each(|(_, gate)| self.node.cluster.require(gate))
     }
 
     /// Gives a new primary index a span for large values. An existing one cannot gain it: a transaction may commit below the

@@ -147,7 +147,9 @@ fn named_object(before: &Context, kind: &StatementKind) -> Option<ObjectAddress>
         }
         ObjectStatement::Access(AccessStatement::Policy(own)) => trigger_or_policy(false, &own.table, &own.name),
         ObjectStatement::Statistics(
-            StatisticsStatement::Rename { name, .. } | StatisticsStatement::SetOwner { name, .. },
+            StatisticsStatement::Rename { name, .. }
+            | StatisticsStatement::SetOwner { name, .. }
+            | StatisticsStatement::SetTarget { name, .. },
         ) => {
             let (table, statistics) = before.find_statistics(&name_parts(name).ok()?)?;
             Some(ObjectAddress::new(table.id, Part::Statistics(statistics.id)))

@@ -84,14 +84,17 @@ impl IndexDefinition {
 
     /// The index of a PRIMARY KEY constraint.
     pub fn of_primary_key(primary: &KeyConstraint) -> Result<Self, SqlError> {
-        Ok(IndexDefinition { deferrability: deferrability(primary.characteristics)?, ..Self::of_key(primary)? })
+        Ok(IndexDefinition {
+            deferrability: enforced_deferrability(primary.characteristics)?,
+            ..Self::of_key(primary)?
+        })
     }
 
     /// The index of a UNIQUE constraint.
     pub fn of_unique(unique: &KeyConstraint) -> Result<Self, SqlError> {
         Ok(IndexDefinition {
             nulls_not_distinct: unique.nulls_not_distinct,
-            deferrability: deferrability(unique.characteristics)?,
+            deferrability: enforced_deferrability(unique.characteristics)?,
             ..Self::of_key(unique)?
         })
     }
@@ -117,9 +120,9 @@ impl IndexDefinition {
             included: exclusion.include.iter().map(normalize).collect(),
             predicate: exclusion.predicate.as_ref().map(IndexExpression::written),
             constraint: true,
-            deferrability: deferrability(exclusion.characteristics)?,
+            deferrability: enforced_deferrability(exclusion.characteristics)?,
             options: validated(&exclusion.options, Target::Index(&method))?,
-            exclusion: Some(Exclusion { method, operators: exclusion.operators.clone() }),
+            exclusion: Some(Exclusion { method, operators: exclusion.operators.clone(), is_temporal_key: false }),
             ..IndexDefinition::default()
         })
     }
@@ -171,13 +174,15 @@ impl IndexDefinition {
             return Err(SqlError::syntax("a key consists of the names of columns").hint("Use CREATE UNIQUE INDEX."));
         }
 
-        let mut options = validated(&key.with, Target::Index("btree"))?;
+        let exclusion = key.without_overlaps.then(|| temporal_exclusion(key)).transpose()?;
+        let mut options = validated(&key.with, Target::Index(if key.without_overlaps { "gist" } else { "btree" }))?;
         let dumped = take_dumped_sharding(&mut options);
         Ok(IndexDefinition {
             name: name.as_ref().map(normalize),
             elements: elements(columns),
             included: key.include.iter().map(normalize).collect(),
-            unique: true,
+            unique: exclusion.is_none(),
+            exclusion,
             constraint: true,
             options,
             bucket_count: bucket_count(key.sharding.as_ref().or(dumped.as_ref()))?,
@@ -190,6 +195,19 @@ impl IndexExpression {
     fn written(expr: &Expr) -> Self {
         IndexExpression::Written(Box::new(expr.clone()))
     }
+}
+
+/// The exclusion constraint that enforces a key WITHOUT OVERLAPS.
+fn temporal_exclusion(key: &KeyConstraint) -> Result<Exclusion, SqlError> {
+    if key.columns.len() < 2 {
+        return Err(SqlError::syntax("constraint using WITHOUT OVERLAPS needs at least two columns"));
+    }
+    if key.nulls_not_distinct || key.sharding.is_some() {
+        return Err(SqlError::unsupported("NULLS NOT DISTINCT or hash sharding for a key WITHOUT OVERLAPS"));
+    }
+
+    let operators = std::iter::repeat_n("=", key.columns.len() - 1).chain(["&&"]).map(str::to_owned).collect();
+    Ok(Exclusion { method: IndexMethod::Gist.name().to_owned(), operators, is_temporal_key: true })
 }
 
 /// Checks the schemas that the operator classes of an index are qualified with.
@@ -304,19 +322,20 @@ fn elements(columns: &[ast::IndexColumn]) -> Vec<Element> {
 }
 
 /// Converts a constraint's DEFERRABLE and INITIALLY clauses.
-pub(crate) fn deferrability(asked: Option<ast::ConstraintCharacteristics>) -> Result<Deferrability, SqlError> {
-    let asked = asked.unwrap_or_default();
-    refuse_unenforced(asked.enforced)?;
-    Ok(match (asked.deferrable, asked.initially) {
+pub(crate) fn deferrability(asked: ast::ConstraintCharacteristics) -> Deferrability {
+    match (asked.deferrable, asked.initially) {
         (_, Some(ast::DeferrableInitial::Deferred)) => Deferrability::InitiallyDeferred,
         (Some(true), _) => Deferrability::InitiallyImmediate,
         _ => Deferrability::NotDeferrable,
-    })
+    }
 }
 
-pub(crate) fn refuse_unenforced(enforced: Option<bool>) -> Result<(), SqlError> {
-    match enforced {
-        Some(false) => Err(SqlError::unsupported("a NOT ENFORCED constraint")),
-        _ => Ok(()),
+/// The same for a constraint with an index or a trigger, which is always enforced.
+pub(crate) fn enforced_deferrability(asked: Option<ast::ConstraintCharacteristics>) -> Result<Deferrability, SqlError> {
+    let asked = asked.unwrap_or_default();
+    if asked.enforced == Some(false) {
+        let message = "only CHECK and FOREIGN KEY constraints can be marked NOT ENFORCED";
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
+    Ok(deferrability(asked))
 }

@@ -119,7 +119,7 @@ fn tables_in(ddl: &Ddl<'_>, kind: ObjectType, name: &str) -> Result<(Vec<u32>, V
         |object: Securable<'_>| if roles.has(MAINTAIN_OID) { Ok(()) } else { roles.require_ownership(object) };
     let schema_ids: Vec<u32> = if kind == ObjectType::Database {
         let database = own_database(ddl)?;
-        if database.name != name {
+        if !name.is_empty() && database.name != name {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "can only reindex the currently open database"));
         }
         require_owner(database.securable())?;

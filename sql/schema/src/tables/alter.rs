@@ -8,12 +8,13 @@ mod identity;
 mod index_marks;
 mod link;
 mod locality;
+mod not_null;
 mod order;
 mod recursion;
 mod removal;
 pub(crate) mod rename;
 mod restrictions;
-mod tuning;
+pub(crate) mod tuning;
 pub(crate) mod typed;
 
 use std::sync::Arc;
@@ -43,10 +44,10 @@ use crate::indexes::index_definition::IndexDefinition;
 use crate::indexes::storage_parameters::{self, Target};
 use crate::names::resolve;
 use crate::objects::ownership::{is_role, new_owner, put_with_owner};
-use crate::tables::alter::column::{add_column, alter_column, drop_expression};
+use crate::tables::alter::column::{add_column, alter_column, drop_expression, set_expression};
 use crate::tables::alter::column_type::alter_types;
 use crate::tables::alter::constraint::{
-    add_constraint, add_using_index, rename_constraint, set_deferrability, validate_constraint,
+    add_constraint, add_using_index, alter_foreign_key, rename_constraint, validate_constraint,
 };
 use crate::tables::alter::identity::alter_identity;
 use crate::tables::alter::locality::set_locality;
@@ -175,6 +176,9 @@ fn can_run_online(table: &Table, change: &TableChange) -> bool {
             true
         }
         Sql(Operation::AlterColumn { op: AlterColumnOperation::SetNotNull, .. }) => true,
+        TableChange::SetExpression(name, _) => {
+            table.column(&normalize(name)).is_some_and(|own| !own.is_computed_on_read)
+        }
         Sql(Operation::DropColumn { column_names, .. }) => {
             table.column(&normalize(&column_names[0])).is_some_and(|column| table.primary.needs_column(column.id))
         }
@@ -193,6 +197,7 @@ async fn apply_changes(
     let changes = in_execution_order(&tree[0].0.source, changes);
     for changes in changes.chunk_by(|one, next| [pass_of(one), pass_of(next)] == [Pass::Type; 2]) {
         let old = ddl.locked_table(tree[0].0.source.id).await?;
+        let before = ddl.catalog();
         changes.iter().try_for_each(|change| Restrictions::new(&ddl.catalog(), &old, only).check(change))?;
 
         let reached = if !only && recursion::is_repeated(&old, &changes[0]) { tree.len() } else { 1 };
@@ -200,7 +205,7 @@ async fn apply_changes(
             apply_to_table(ddl, statement, &change.source, only, changes, mapping).await?;
         }
         if tree.len() > 1 {
-            Box::pin(recursion::copy_additions(ddl, statement, &old, tree, only)).await?;
+            Box::pin(recursion::copy_additions(ddl, statement, (&before, &old), &changes[0], tree, only)).await?;
         }
     }
     Ok(())
@@ -221,6 +226,9 @@ async fn apply_to_table(
         TableChange::OfType(name) => typed::set_type(ddl, &table, name.as_ref()).await?,
         TableChange::DropExpression(name, if_exists) => {
             drop_expression(ddl, &table, &normalize(name), *if_exists).await?
+        }
+        TableChange::SetExpression(name, expr) => {
+            set_expression(ddl, statement, &table, &normalize(name), expr, mapping).await?
         }
         TableChange::ColumnType { .. } => alter_types(ddl, statement, original, &table, changes, mapping).await?,
         TableChange::AddColumn { if_not_exists, column_def } => {
@@ -250,7 +258,10 @@ async fn apply_to_table(
             let name = normalize(name.as_ref().unwrap_or(index));
             add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary).await?
         }
-        TableChange::Deferrability(name, when) => set_deferrability(ddl, &table, &normalize(name), *when).await?,
+        TableChange::AlterForeignKey(name, asked) => alter_foreign_key(ddl, &table, &normalize(name), *asked).await?,
+        TableChange::InheritNotNull(name, inherits) => {
+            not_null::set_inheritance(ddl, &table, &normalize(name), *inherits).await?
+        }
         TableChange::Tune(column, change) => {
             let changed = tuning::with_tuned_column(&table, column, change, &ddl.activity)?;
             ddl.put_table(changed).await?
@@ -277,6 +288,10 @@ async fn alter_once(
     only: bool,
     operation: &Operation,
 ) -> Result<Arc<Table>, SqlError> {
+    if let Some(changed) = Box::pin(not_null::apply(ddl, &table, only, operation)).await? {
+        return Ok(changed);
+    }
+
     let cascades = |behavior: &Option<DropBehavior>| *behavior == Some(DropBehavior::Cascade);
     match operation {
         Operation::DropColumn { column_names, if_exists, drop_behavior, .. } => {

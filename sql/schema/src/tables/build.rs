@@ -5,6 +5,7 @@ mod index_method;
 mod inherit;
 mod like;
 mod locality;
+mod not_null;
 mod partition_key;
 
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ use sql_error::{SqlError, code};
 use sql_execute::dml::exclusion::ExclusionCheck;
 use sql_execute::dml::rules::Rules;
 use sql_parser::ddl::{
-    CheckConstraint, ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, TableConstraint,
+    CheckConstraint, ColumnDef, ColumnOption, ColumnOptionDef, ForeignKeyConstraint, NotNullConstraint, TableConstraint,
 };
 use sql_parser::{LocalityClause, SequenceClauses, Statement, TableElement};
 use sql_types::{PgType, Type};
@@ -29,7 +30,7 @@ use sqlparser::ast::{self, DataType, Expr};
 
 use crate::context::Ddl;
 use crate::definitions::{draft, functions, resolve_expression, uses_whole_row};
-use crate::indexes::index_definition::{IndexDefinition, refuse_unenforced};
+use crate::indexes::index_definition::IndexDefinition;
 use crate::names::free_name;
 use crate::tables::sequence::{identity_of, identity_sequence_name, owner_of, sequence_of_column};
 use crate::types::user_type::is_pseudo_type;
@@ -166,7 +167,7 @@ impl TableBuilder<'_> {
     async fn declare_column(&mut self, definition: &ColumnDef) -> Result<(), SqlError> {
         let name = name_of_column(&definition.name)?;
         let gives_value = |one: &&ColumnOptionDef| {
-            matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated(_) | ColumnOption::Identity(..))
+            matches!(one.option, ColumnOption::Default(_) | ColumnOption::Generated { .. } | ColumnOption::Identity(..))
         };
 
         let serial = serial_type(&definition.data_type);
@@ -177,7 +178,11 @@ impl TableBuilder<'_> {
         }
 
         let says = |wanted: ColumnOption| definition.options.iter().any(|one| one.option == wanted);
-        if says(ColumnOption::Null) && (says(ColumnOption::NotNull) || serial.is_some()) {
+        if says(ColumnOption::Null)
+            && (says(ColumnOption::NotNull { no_inherit: false })
+                || says(ColumnOption::NotNull { no_inherit: true })
+                || serial.is_some())
+        {
             return Err(SqlError::syntax(format!("conflicting NULL/NOT NULL declarations for column \"{name}\"")));
         }
         if let Some(ty) = serial {
@@ -200,8 +205,12 @@ impl TableBuilder<'_> {
         let column = &*normalize(written);
         let name = option.name.as_ref().map(normalize);
         match &option.option {
-            ColumnOption::Null | ColumnOption::Check(_) | ColumnOption::Generated(_) => {}
-            ColumnOption::NotNull => self.column_mut(column)?.nullable = false,
+            ColumnOption::Null | ColumnOption::Check(_) | ColumnOption::Generated { .. } => {}
+            ColumnOption::NotNull { no_inherit } => self.declare_not_null(column, name, *no_inherit)?,
+            ColumnOption::Storage(mode) => {
+                let column = self.column_mut(column)?;
+                column.tuning.storage = mode.as_ref().map(|mode| storage_letter(column, &mode.value)).transpose()?;
+            }
             ColumnOption::NotVisible => self.hide_column(column)?,
             ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
@@ -216,8 +225,8 @@ impl TableBuilder<'_> {
             ColumnOption::Identity(generated_as, clauses) => {
                 let ty = self.column_mut(column)?.full_type().declared();
                 self.add_sequence(column, ty, clauses).await?;
-                let place = self.column_mut(column)?;
-                (place.identity, place.nullable) = (Some(identity_of(*generated_as)), false);
+                self.column_mut(column)?.identity = Some(identity_of(*generated_as));
+                self.declare_not_null(column, None, false)?;
             }
             ColumnOption::Collation(collation) => {
                 let context = self.context.clone();
@@ -233,14 +242,14 @@ impl TableBuilder<'_> {
         for ColumnOptionDef { name, option } in &definition.options {
             match option {
                 ColumnOption::Check(check) => self.add_check(name.as_ref(), check).await?,
-                ColumnOption::Generated(expr) => self.set_generated(definition, expr)?,
+                ColumnOption::Generated { expr, is_stored } => self.set_generated(definition, expr, *is_stored)?,
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn set_generated(&mut self, definition: &ColumnDef, expr: &Expr) -> Result<(), SqlError> {
+    fn set_generated(&mut self, definition: &ColumnDef, expr: &Expr, is_stored: bool) -> Result<(), SqlError> {
         let column = self.column_mut(&normalize(&definition.name))?.clone();
         if column.hidden {
             return Err(SqlError::unsupported("NOT VISIBLE for a generated column"));
@@ -252,8 +261,16 @@ impl TableBuilder<'_> {
 
         let column = self.column_mut(&column.name)?;
         column.generated = Some(expression.into());
+        column.is_computed_on_read = !is_stored;
         // REGIONAL BY ROW may have supplied one.
         column.default = None;
+        Ok(())
+    }
+
+    /// Replaces the expression of a generated column.
+    pub fn set_expression(&mut self, position: usize, expr: &Expr) -> Result<(), SqlError> {
+        let expression = self.resolve(expr, Site::Generated(&draft(&self.table), &self.table.columns[position]))?;
+        self.table.columns[position].generated = Some(expression.into());
         Ok(())
     }
 
@@ -263,6 +280,9 @@ impl TableBuilder<'_> {
             TableConstraint::PrimaryKey(primary) => self.set_primary(IndexDefinition::of_primary_key(primary)?).await,
             TableConstraint::Unique(unique) => self.add_index(IndexDefinition::of_unique(unique)?).await.map(drop),
             TableConstraint::Check(check) => self.add_check(check.name.as_ref(), check).await,
+            TableConstraint::NotNull(NotNullConstraint { name, column, no_inherit }) => {
+                self.declare_not_null(&normalize(column), name.as_ref().map(normalize), *no_inherit)
+            }
             TableConstraint::ForeignKey(key) => {
                 self.foreign_keys.push(key.clone());
                 Ok(())
@@ -271,18 +291,19 @@ impl TableBuilder<'_> {
     }
 
     async fn add_check(&mut self, name: Option<&ast::Ident>, check: &CheckConstraint) -> Result<(), SqlError> {
-        refuse_unenforced(check.enforced)?;
         let expression = self.resolve(&check.expr, Site::Check(&draft(&self.table)))?;
-        self.add_stored_check(name.map(normalize), expression.into(), check.no_inherit).await.map(drop)
+        let added = self.add_stored_check(name.map(normalize), expression.into()).await?;
+        added.no_inherit = check.no_inherit;
+        added.not_enforced = check.enforced == Some(false);
+        added.not_valid = added.not_enforced;
+        Ok(())
     }
 
-    /// Returns the constraint's OID.
     async fn add_stored_check(
         &mut self,
         name: Option<String>,
         expression: StoredDefinition,
-        no_inherit: bool,
-    ) -> Result<u32, SqlError> {
+    ) -> Result<&mut CheckDescriptor, SqlError> {
         // A check on one column is named after it.
         let column = match expression.own_columns()[..] {
             [only] => self.table.column_by_id(only).map_or("", |column| &column.name),
@@ -292,8 +313,8 @@ impl TableBuilder<'_> {
         let name = constraint_name(&self.table, name, column, "check")?;
 
         let id = self.manager.allocate_id().await?;
-        self.table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(id, name, expression) });
-        Ok(id)
+        self.table.checks.push(CheckDescriptor::new(id, name, expression));
+        Ok(self.table.checks.last_mut().expect("it was just added"))
     }
 
     /// Gives a column its own sequence, and returns the sequence's OID.
@@ -317,7 +338,7 @@ impl TableBuilder<'_> {
     pub fn verify(&self) -> Result<(), SqlError> {
         let stored = self.table.columns.iter().filter(|column| !column.hidden);
         for expression in stored.filter_map(|column| column.generated.as_ref()) {
-            check_generation_inputs(&self.table, expression)?;
+            crate::tables::generated::check_inputs(&self.table, expression)?;
         }
 
         // A function that takes the table's row must see the new row type.
@@ -445,14 +466,18 @@ fn serial_type(data_type: &DataType) -> Option<PgType> {
     }
 }
 
-/// A generated column may use only columns that are not generated.
-fn check_generation_inputs(table: &TableDescriptor, expression: &StoredDefinition) -> Result<(), SqlError> {
-    let mut inputs = expression.own_columns().into_iter().filter_map(|id| table.column_by_id(id));
-    let input = match inputs.find(|column| column.generated.is_some()) {
-        Some(column) => format!("generated column \"{}\"", column.name),
-        None if uses_whole_row(expression) => "whole-row variable".to_owned(),
-        None => return Ok(()),
+/// The letter of a storage mode in `pg_attribute`.
+pub(crate) fn storage_letter(column: &ColumnDescriptor, mode: &str) -> Result<char, SqlError> {
+    let letter = match &*mode.to_ascii_lowercase() {
+        "plain" => 'p',
+        "external" => 'e',
+        "extended" => 'x',
+        "main" => 'm',
+        _ => return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{mode}\""))),
     };
-
-    Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, format!("cannot use {input} in column generation expression")))
+    if letter != 'p' && column.ty.typlen() != -1 {
+        let message = format!("column data type {} can only have storage PLAIN", column.ty);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(letter)
 }

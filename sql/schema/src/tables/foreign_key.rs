@@ -36,7 +36,8 @@ pub(crate) async fn put_foreign_key(
     check_kinds(ddl, table, &referenced)?;
 
     let columns = column_ids(table, &key.columns)?;
-    let (index, referenced_columns) = referenced_key(&ddl.catalog(), &referenced, &key.referred_columns)?;
+    let (index, referenced_columns) =
+        referenced_key(&ddl.catalog(), &referenced, &key.referred_columns, key.has_period)?;
     let positions: Vec<usize> = referenced_columns.iter().filter_map(|id| referenced.position_of_id(*id)).collect();
     ddl.roles().require_on_columns(&referenced, &positions, Privileges::REFERENCES)?;
     if columns.len() != referenced_columns.len() {
@@ -51,6 +52,8 @@ pub(crate) async fn put_foreign_key(
     }
 
     let names: Vec<String> = key.columns.iter().map(normalize).collect();
+    let characteristics = key.characteristics.unwrap_or_default();
+    let not_enforced = characteristics.enforced == Some(false);
     let added = ForeignKeyDescriptor {
         name: constraint_name(table, key.name.as_ref().map(normalize), &names.join("_"), "fkey")?,
         id: ddl.node.manager.allocate_id().await?,
@@ -63,8 +66,10 @@ pub(crate) async fn put_foreign_key(
         set_on_delete,
         on_update: action(key.on_update),
         is_match_full: key.is_match_full,
-        deferrability: deferrability(key.characteristics)?,
-        not_valid,
+        deferrability: deferrability(characteristics),
+        not_valid: not_valid || not_enforced,
+        not_enforced,
+        has_period: key.has_period,
     };
     check_columns(ddl, &added, table, &referenced)?;
     let mut table = table.descriptor().clone();
@@ -90,8 +95,15 @@ fn check_kinds(ddl: &mut Ddl<'_>, table: &Table, referenced: &Table) -> Result<(
     Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message))
 }
 
-/// Refuses a foreign key whose actions would write a generated column.
+/// Refuses a foreign key whose actions would write a generated column, or apply to a period.
 pub fn check_actions(key: &ForeignKeyDescriptor, table: &TableDescriptor) -> Result<(), SqlError> {
+    for (event, action) in [("UPDATE", key.on_update), ("DELETE", key.on_delete)] {
+        if key.has_period && action != ReferentialAction::NoAction {
+            let message = format!("unsupported ON {event} action for foreign key constraint using PERIOD");
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+
     let sets = key.on_update.writes() || (key.on_delete.writes() && key.on_delete != ReferentialAction::Cascade);
     if sets && key.columns.iter().filter_map(|id| table.column_by_id(*id)).any(|column| column.generated.is_some()) {
         return Err(SqlError::syntax("invalid action for foreign key constraint containing generated column"));
@@ -129,30 +141,39 @@ fn referenced_key<'t>(
     catalog: &Catalog,
     table: &'t Table,
     names: &[Ident],
+    has_period: bool,
 ) -> Result<(&'t IndexDescriptor, Vec<u32>), SqlError> {
     let of_table = format!("referenced table \"{}\"", table.name);
-    if names.is_empty() {
-        return match table.primary_constraint().filter(|index| catalog.is_index_valid(table, index)) {
-            Some(index) if index.has_unique_keys() => Ok((index, index.declared_column_ids().collect())),
-            Some(_) => {
-                let message = format!("cannot use a deferrable primary key for {of_table}");
-                Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
-            }
-            None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"))),
+    let (index, ids, kind) = if names.is_empty() {
+        let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("there is no primary key for {of_table}"));
+        let index =
+            table.primary_constraint().filter(|index| catalog.is_index_valid(table, index)).ok_or_else(missing)?;
+        (index, index.declared_column_ids().collect(), "primary key")
+    } else {
+        let ids = column_ids(table, names)?;
+        let fits = |index: &&IndexDescriptor| {
+            let ends_in_period = index.is_temporal_key() && index.declared_column_ids().last() == ids.last().copied();
+            let is_key = if has_period { ends_in_period } else { index.is_declared_unique() };
+            is_key && is_key_of(index, &ids) && catalog.is_index_valid(table, index)
         };
-    }
+        let rank = |index: &&IndexDescriptor| {
+            (index.is_temporal_key(), !index.deferrability.is_immediate(), index.declared_columns().len() != ids.len())
+        };
+        let index = table.primary_key().into_iter().chain(&table.indexes).filter(fits).min_by_key(rank);
+        let missing = || invalid(&format!("there is no unique constraint matching given keys for {of_table}"));
+        (index.ok_or_else(missing)?, ids, "unique constraint")
+    };
 
-    let ids = column_ids(table, names)?;
-    let fits =
-        |index: &&IndexDescriptor| index.unique && is_key_of(index, &ids) && catalog.is_index_valid(table, index);
-    let fitting = table.primary_key().into_iter().chain(&table.indexes).filter(fits);
-    match fitting.min_by_key(|index| (!index.has_unique_keys(), index.declared_columns().len() != ids.len())) {
-        Some(index) if index.has_unique_keys() => Ok((index, ids)),
-        Some(_) => {
-            let message = format!("cannot use a deferrable unique constraint for {of_table}");
-            Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+    if !index.deferrability.is_immediate() {
+        let message = format!("cannot use a deferrable {kind} for {of_table}");
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    match (has_period, index.is_temporal_key()) {
+        (true, false) => Err(invalid("foreign key uses PERIOD on the referencing table but not the referenced table")),
+        (false, true) => {
+            Err(invalid("foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS"))
         }
-        None => Err(invalid(&format!("there is no unique constraint matching given keys for {of_table}"))),
+        _ => Ok((index, ids)),
     }
 }
 

@@ -38,6 +38,10 @@ pub(crate) fn check_descriptor(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result
     if table.is_partitioned() && has_local_check {
         return Err(invalid_table(format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name)));
     }
+    if table.is_partitioned() && table.columns.iter().any(|column| column.not_null.no_inherit) {
+        let message = "not-null constraints on partitioned tables cannot be NO INHERIT";
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+    }
     if table.all_indexes().any(|index| !index.partitions.is_empty() || !index.zone.is_empty()) {
         require_own_ranges(table)?;
     }
@@ -154,12 +158,27 @@ pub(crate) fn check_mergeable(
         "non-inherited"
     } else if new.no_inherit {
         "inherited"
-    } else if existing.not_valid && !new.not_valid {
+    } else if existing.not_valid && !existing.not_enforced && !new.not_valid {
         "NOT VALID"
     } else {
         return Ok(());
     };
     Err(invalid_object(format!("constraint \"{name}\" conflicts with {kind} constraint on relation \"{relation}\"")))
+}
+
+/// A child's check must be enforced if the one that it inherits is.
+pub(crate) fn check_enforced(
+    table: &TableDescriptor,
+    own: &CheckDescriptor,
+    inherited: &CheckDescriptor,
+) -> Result<(), SqlError> {
+    if !own.not_enforced || inherited.not_enforced {
+        return Ok(());
+    }
+    let (name, relation) = (&own.name, &table.name);
+    Err(invalid_object(format!(
+        "constraint \"{name}\" conflicts with NOT ENFORCED constraint on relation \"{relation}\""
+    )))
 }
 
 pub(crate) fn invalid_table(message: impl Into<String>) -> SqlError {

@@ -9,6 +9,7 @@
 //! Knows nothing of DROP, which follows the dependency from each copy to its parent's part.
 
 mod foreign_key;
+mod identity;
 mod index;
 mod trigger;
 
@@ -18,7 +19,7 @@ use sql_bind::{find_table, name_parts, normalize};
 use sql_catalog::{Catalog, LockMode, Table};
 use sql_error::SqlError;
 use sql_parser::{ObjectStatement, RoutineStatement, Statement, StatementKind, TableChange, TableStatement};
-use sqlparser::ast::ObjectName;
+use sqlparser::ast::{AlterTableOperation as Operation, ObjectName};
 
 pub(crate) use foreign_key::validate_detached;
 pub(crate) use index::attach_index;
@@ -82,6 +83,13 @@ async fn follow_tables(ddl: &mut Ddl<'_>, statement: &Statement, before: &Catalo
                 }
             }
         }
+
+        let identities =
+            |table: &Table| Vec::from_iter(table.columns.iter().filter_map(|own| own.identity.zip(own.sequence_id)));
+        if old.map_or(table.is_partition(), |old| old.parents != table.parents || identities(old) != identities(table))
+        {
+            Box::pin(identity::follow_parents(ddl, id)).await?;
+        }
     }
     Ok(())
 }
@@ -97,8 +105,8 @@ async fn follow_subcommands(
     for change in changes {
         match change {
             TableChange::Triggers(_, which) if !only => trigger::copy_firing(ddl, &table, which).await?,
-            TableChange::Deferrability(name, _) => {
-                foreign_key::copy_deferrability(ddl, &table, &normalize(name)).await?;
+            TableChange::AlterForeignKey(name, _) | TableChange::Sql(Operation::ValidateConstraint { name }) => {
+                foreign_key::copy_state(ddl, &table, &normalize(name)).await?;
             }
             _ => {}
         }
@@ -164,7 +172,7 @@ async fn extend(
         return Ok(());
     }
 
-    keys.iter().try_for_each(|key| foreign_key::check_new(&ddl.catalog(), table, key, only))?;
+    keys.iter().try_for_each(|key| foreign_key::check_new(ddl, table, key, only))?;
     ddl.lock_with_partitions(table.id, ddl.lock_mode).await?;
 
     let partitions = ddl.partitions_of(table.id);

@@ -62,7 +62,7 @@ fn check_dependent(
     Err(refusal(usage).detail(format!("{} depends on column \"{}\"", describe(context, dependent), column.name)))
 }
 
-/// Resolves the checks and index expressions that use the `changed` columns again, for their types in `new`.
+/// Resolves the checks, statistics and index expressions that use the `changed` columns again, for their types in `new`.
 ///
 /// As in PostgreSQL, each is printed and parsed, so that operators and implicit casts are chosen anew.
 pub(crate) fn resolve_again(
@@ -81,6 +81,11 @@ pub(crate) fn resolve_again(
 
     for check in new.checks.iter_mut().filter(|check| uses_any(&check.expression, changed)) {
         resolve(&mut check.expression, Site::Check(&table))?;
+    }
+
+    let statistics = new.statistics.iter_mut().flat_map(|object| &mut object.expressions);
+    for expression in statistics.filter(|stored| uses_any(stored, changed)) {
+        resolve(expression, Site::Statistics(&table))?;
     }
 
     for column in new.columns.iter_mut().filter(|column| column.is_virtual()) {

@@ -1,23 +1,32 @@
 //! CREATE, ALTER and DROP STATISTICS. The next ANALYZE of the table computes what is declared here.
 
+use kv_types::version::Feature;
 use sql_bind::dml::find_column;
-use sql_bind::{name_parts, normalize};
+use sql_bind::{Site, name_parts, normalize};
+use sql_catalog::definition::StoredDefinition;
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{StatisticsDescriptor, StatisticsKind, Table, TableDescriptor, has_distribution};
 use sql_error::{SqlError, code};
-use sql_parser::StatisticsStatement;
-use sqlparser::ast::{Ident, ObjectName};
+use sql_parser::{Statement, StatisticsStatement};
+use sqlparser::ast::{Expr, Ident, ObjectName};
 
 use crate::context::{CommandTag, Ddl, done};
-use crate::names::{place, require_create};
+use crate::definitions::{draft, resolver};
+use crate::names::{free_name, place, require_create};
 use crate::objects::ownership::{require_to_drop, role_of};
+use crate::tables::alter::tuning::statistics_target;
+use crate::tables::inheritance::is_same_expression;
+
+const EXPRESSIONS_AND_TARGETS: Feature = Feature::v6("a statistics object with expressions or a target");
 
 pub(crate) async fn run_statistics_statement(
     ddl: &mut Ddl<'_>,
+    statement: &Statement,
     about: &StatisticsStatement,
 ) -> Result<CommandTag, SqlError> {
     match about {
-        StatisticsStatement::Create { if_not_exists, name, kinds, columns, table } => {
-            match create_statistics(ddl, name, kinds, columns, table).await {
+        StatisticsStatement::Create { if_not_exists, name, kinds, keys, table } => {
+            match create_statistics(ddl, statement, name.as_ref(), kinds, keys, table).await {
                 Err(error) if *if_not_exists && error.code == code::DUPLICATE_OBJECT => {
                     ddl.notice(format!("{}, skipping", error.message));
                 }
@@ -31,6 +40,15 @@ pub(crate) async fn run_statistics_statement(
             check_statistics_name(ddl, table.schema_id, &new)?;
             table.statistics[at].name = new;
             ddl.put_table(table).await.and(done("ALTER STATISTICS"))
+        }
+        StatisticsStatement::SetTarget { if_exists, name, target } => {
+            match statistics_to_change(ddl, name).await {
+                Err(error) if *if_exists && error.code == code::UNDEFINED_OBJECT => {
+                    ddl.notice(format!("{}, skipping", error.message));
+                }
+                found => set_target(ddl, found?, *target).await?,
+            }
+            done("ALTER STATISTICS")
         }
         // Dumps name the owner of each.
         StatisticsStatement::SetOwner { name, owner } => {
@@ -60,17 +78,56 @@ pub(crate) async fn run_statistics_statement(
     }
 }
 
+async fn set_target(ddl: &mut Ddl<'_>, (mut table, at): (TableDescriptor, usize), target: i32) -> Result<(), SqlError> {
+    ddl.node.cluster.require(EXPRESSIONS_AND_TARGETS)?;
+    if target < -1 {
+        return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
+    }
+    table.statistics[at].target = statistics_target(target, &ddl.activity);
+    ddl.put_table(table).await.map(drop)
+}
+
 async fn create_statistics(
     ddl: &mut Ddl<'_>,
-    name: &ObjectName,
+    statement: &Statement,
+    name: Option<&ObjectName>,
     kinds: &[Ident],
-    columns: &[Ident],
+    keys: &[Expr],
     table: &ObjectName,
 ) -> Result<(), SqlError> {
     let (table, context) = (ddl.table_to_change(&name_parts(table)?).await?, ddl.context());
-    let (schema_id, name) = place(&context.catalog, &context.session, name)?;
+    let (schema_id, name) = match name {
+        Some(name) => place(&context.catalog, &context.session, name)?,
+        None => {
+            require_create(&context, table.schema_id)?;
+            let labels = Vec::from_iter(keys.iter().map(|key| match key {
+                Expr::Identifier(name) => normalize(name),
+                _ => "expr".to_owned(),
+            }));
+            let is_free = |name: &String| context.statistics_in(table.schema_id, name).is_none();
+            (table.schema_id, free_name(&table.name, &labels.join("_"), "stat", is_free))
+        }
+    };
     check_statistics_name(ddl, schema_id, &name)?;
-    let (columns, kinds) = (column_ids(&table, columns)?, kinds_named(kinds)?);
+
+    let (columns, expressions) = resolve_keys(&context, statement, &table, keys)?;
+    let kinds = match (keys.len(), &expressions[..], kinds) {
+        (1, [], _) => {
+            return Err(SqlError::new(
+                code::INVALID_OBJECT_DEFINITION,
+                "extended statistics require at least 2 columns",
+            ));
+        }
+        (1, _, []) => Vec::new(),
+        (1, ..) => {
+            let message = "when building statistics on a single expression, statistics kinds may not be specified";
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+        _ => kinds_named(kinds)?,
+    };
+    if !expressions.is_empty() {
+        ddl.node.cluster.require(EXPRESSIONS_AND_TARGETS)?;
+    }
     if context.catalog.is_temporary(table.schema_id) {
         return Err(SqlError::unsupported("CREATE STATISTICS on a temporary table"));
     }
@@ -79,7 +136,7 @@ async fn create_statistics(
         return Err(SqlError::unsupported("a statistics object in another schema than its table's").hint(hint));
     }
     let (id, mut table) = (ddl.node.manager.allocate_id().await?, table.descriptor().clone());
-    table.statistics.push(StatisticsDescriptor { id, name, columns, kinds });
+    table.statistics.push(StatisticsDescriptor { id, name, columns, expressions, kinds, target: None });
     ddl.put_table(table).await.map(drop)
 }
 
@@ -119,15 +176,36 @@ pub(crate) fn check_statistics_name(ddl: &mut Ddl<'_>, schema_id: u32, name: &st
     }
 }
 
-/// The column IDs, in ascending order.
-fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
-    if names.len() > StatisticsDescriptor::COLUMNS_MAX {
+/// The column IDs, in ascending order, and the expressions.
+fn resolve_keys(
+    context: &Context,
+    statement: &Statement,
+    table: &Table,
+    keys: &[Expr],
+) -> Result<(Vec<u32>, Vec<StoredDefinition>), SqlError> {
+    if keys.len() > StatisticsDescriptor::COLUMNS_MAX {
         let message = format!("cannot have more than {} columns in statistics", StatisticsDescriptor::COLUMNS_MAX);
         return Err(SqlError::new(code::TOO_MANY_COLUMNS, message));
     }
-    let mut ids = Vec::new();
-    for name in names {
-        let column = &table.columns[find_column(table, &normalize(name))?];
+
+    let (mut ids, mut expressions) = (Vec::new(), Vec::<StoredDefinition>::new());
+    let draft = draft(table);
+    for key in keys {
+        let column = if let Expr::Identifier(name) = key {
+            &table.columns[find_column(table, &normalize(name))?]
+        } else {
+            let (definition, bound) = resolver(context, statement).resolve_expression(key, Site::Statistics(&draft))?;
+            let Some(position) = bound.as_column() else {
+                let expression = definition.into();
+                if expressions.iter().any(|other| is_same_expression(context, (other, table), (&expression, table))) {
+                    return Err(SqlError::new(code::DUPLICATE_COLUMN, "duplicate expression in statistics definition"));
+                }
+                expressions.push(expression);
+                continue;
+            };
+            &draft.columns[position]
+        };
+
         if column.hidden {
             return Err(SqlError::unsupported("CREATE STATISTICS on the hidden row ID"));
         }
@@ -141,10 +219,7 @@ fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
             Err(at) => ids.insert(at, column.id),
         }
     }
-    if ids.len() < 2 {
-        return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, "extended statistics require at least 2 columns"));
-    }
-    Ok(ids)
+    Ok((ids, expressions))
 }
 
 /// An empty list means all kinds.

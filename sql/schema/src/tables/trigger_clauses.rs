@@ -7,7 +7,7 @@ use sql_error::{SqlError, code};
 use sql_parser::NewTrigger;
 
 use crate::context::Ddl;
-use crate::indexes::index_definition::deferrability;
+use crate::indexes::index_definition::enforced_deferrability;
 use crate::tables::build::check_constraint_name;
 
 const TRANSITION_TABLES: Feature = Feature::catalog_v5("a transition table");
@@ -69,7 +69,7 @@ pub(crate) async fn new_constraint(
     }
     Ok(Some(ConstraintTrigger {
         id: ddl.node.manager.allocate_id().await?,
-        deferrability: deferrability(*characteristics)?,
+        deferrability: enforced_deferrability(*characteristics)?,
         referenced: referenced.map(|other| other.id),
     }))
 }

@@ -59,7 +59,7 @@ pub(crate) fn database_locale(catalog: &Catalog, options: &[(ast::Ident, ast::Ex
 }
 
 /// A locale of PostgreSQL's provider `builtin`, as the C library's locale that behaves the same.
-fn built_in_locale(name: Option<String>) -> Result<Locale, SqlError> {
+pub(crate) fn built_in_locale(name: Option<String>) -> Result<Locale, SqlError> {
     match name.as_deref() {
         Some("C" | "C.UTF-8" | "C.UTF8") => Ok(Locale::new(name.clone(), name)),
         Some("PG_UNICODE_FAST") => Err(SqlError::unsupported("the locale PG_UNICODE_FAST")),

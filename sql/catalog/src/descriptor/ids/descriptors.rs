@@ -40,7 +40,7 @@ visit_fields! {
         ids: [sequence_id: Reference],
         nested: [ty, domain, collation, default, generated, acl, scope],
         plain: [id, name, typmod, applies_collations, function_settings, nullable, missing, identity, hidden,
-            only_inherited, tuning, array_dimensions]
+            only_inherited, tuning, array_dimensions, not_null, is_computed_on_read]
     }
     IndexScope { ids: [owner: Role], nested: [entries], plain: [] }
     ScopeEntry { ids: [id: Reference, schema_id: Reference, owner: Role], nested: [], plain: [name, replaces_built_in] }
@@ -52,12 +52,16 @@ visit_fields! {
             constraint, deferrability, exclusion, predicate, bucket_count, has_large_value_span, options,
             partitions, zone]
     }
-    CheckDescriptor { ids: [id: Own], nested: [expression], plain: [name, not_valid, no_inherit, only_inherited] }
+    CheckDescriptor {
+        ids: [id: Own],
+        nested: [expression],
+        plain: [name, not_valid, not_enforced, no_inherit, only_inherited]
+    }
     ForeignKeyDescriptor {
         ids: [id: Own, parent: Reference, referenced_table: Reference, referenced_index: Reference],
         nested: [],
         plain: [name, columns, referenced_columns, on_delete, set_on_delete, on_update, is_match_full, deferrability,
-            not_valid]
+            not_valid, not_enforced, has_period]
     }
     TriggerDescriptor {
         ids: [id: Own, parent: Reference, function: Reference],
@@ -65,7 +69,7 @@ visit_fields! {
         plain: [name, is_before, is_instead, is_for_each_row, events, columns, arguments, firing, old_table, new_table]
     }
     ConstraintTrigger { ids: [id: Own, referenced: Reference], nested: [], plain: [deferrability] }
-    StatisticsDescriptor { ids: [id: Own], nested: [], plain: [name, columns, kinds] }
+    StatisticsDescriptor { ids: [id: Own], nested: [expressions], plain: [name, columns, kinds, target] }
     RowSecurity { ids: [], nested: [policies], plain: [is_enabled, is_forced] }
     PolicyDescriptor { ids: [id: Own, roles: Role], nested: [using, check], plain: [name, command, is_permissive] }
 
@@ -90,7 +94,7 @@ visit_fields! {
         plain: [name, dropped_attributes, array_dimensions, named_at_version, comment]
     }
     EnumLabel { ids: [id: Own], nested: [], plain: [label, key, sort_order] }
-    DomainDefinition { ids: [], nested: [over, default, checks], plain: [not_null] }
+    DomainDefinition { ids: [], nested: [over, default, checks], plain: [not_null, not_null_name] }
 
     RoutineDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],

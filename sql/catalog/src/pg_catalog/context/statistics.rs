@@ -1,11 +1,11 @@
-//! Statistics objects by name and by OID, and written down.
+//! Statistics objects by name and by OID.
 
 use std::sync::Arc;
 
 use sql_context::names::quote_identifier;
 
-use super::{Context, Relation};
-use crate::{StatisticsDescriptor, StatisticsKind, Table};
+use super::Context;
+use crate::{StatisticsDescriptor, Table};
 
 /// One, with its table.
 type Found<'c> = (&'c Arc<Table>, &'c StatisticsDescriptor);
@@ -16,7 +16,8 @@ impl Context {
         self.tables().flat_map(|table| std::iter::repeat(table).zip(&table.statistics))
     }
 
-    pub(crate) fn statistics_by_id(&self, id: u32) -> Option<Found<'_>> {
+    /// The statistics object with this OID, with its table.
+    pub fn statistics_by_id(&self, id: u32) -> Option<Found<'_>> {
         self.statistics_objects().find(|(_, object)| object.id == id)
     }
 
@@ -46,24 +47,5 @@ impl Context {
             true => quote_identifier(&object.name),
             false => self.name_in_schema(table.schema_id, &object.name),
         })
-    }
-
-    pub(crate) fn statistics_columns(&self, id: u32) -> Option<String> {
-        let (table, object) = self.statistics_by_id(id)?;
-        let columns = object.columns.iter().filter_map(|id| table.column_by_id(*id));
-        Some(Vec::from_iter(columns.map(|column| quote_identifier(&column.name))).join(", "))
-    }
-
-    pub(crate) fn statistics_definition(&self, id: u32) -> Option<String> {
-        let (table, object) = self.statistics_by_id(id)?;
-        let kinds = match object.kinds == StatisticsKind::ALL {
-            true => String::new(),
-            false => format!(" ({})", Vec::from_iter(object.kinds.iter().map(|kind| kind.name())).join(", ")),
-        };
-        let (name, columns) = (self.name_in_schema(table.schema_id, &object.name), self.statistics_columns(id)?);
-        Some(format!(
-            "CREATE STATISTICS {name}{kinds} ON {columns} FROM {}",
-            self.display_name(&Relation::Table(table.clone()))
-        ))
     }
 }

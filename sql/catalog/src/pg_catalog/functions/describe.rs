@@ -45,12 +45,12 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("pg_index_column_has_property", PgType::Bool, (3, 3), index_column_has_property),
     strict("pg_index_has_property", PgType::Bool, (2, 2), index_has_property),
     strict("pg_indexam_has_property", PgType::Bool, (2, 2), method_has_property),
-    strict("pg_get_statisticsobjdef", PgType::Text, (1, 1), |context, arguments| {
-        optional(oid_argument(arguments, 0).and_then(|id| context.statistics_definition(id)))
-    }),
-    strict("pg_get_statisticsobjdef_columns", PgType::Text, (1, 1), |context, arguments| {
-        optional(oid_argument(arguments, 0).and_then(|id| context.statistics_columns(id)))
-    }),
+    printing("pg_get_statisticsobjdef", (1, 1), PrintFunction::Statistics),
+    printing("pg_get_statisticsobjdef_columns", (1, 1), PrintFunction::StatisticsKeys),
+    Definition {
+        result: PgType::TextArray,
+        ..printing("pg_get_statisticsobjdef_expressions", (1, 1), PrintFunction::StatisticsExpressions)
+    },
     printing("pg_get_function_sqlbody", (1, 1), PrintFunction::FunctionBody),
     strict("obj_description", PgType::Text, (1, 2), object_description),
     strict("shobj_description", PgType::Text, (2, 2), object_description),

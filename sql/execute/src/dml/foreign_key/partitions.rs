@@ -100,7 +100,8 @@ impl<'c> ForeignKey<'c> {
     fn route<'k>(&self, running: &Running, keys: &Keys<'k>) -> Option<BTreeMap<u32, Keys<'k>>> {
         let place = |column: &ColumnDescriptor| {
             let place = self.descriptor.columns.iter().position(|id| *id == column.id)?;
-            (self.conversion.is_searchable(place) && self.collator(place).is_none()).then_some(place)
+            let is_period = self.descriptor.has_period && place + 1 == self.positions.len();
+            (self.conversion.is_searchable(place) && self.collator(place).is_none() && !is_period).then_some(place)
         };
         let places = self.table.partition_columns().map(place).collect::<Option<Vec<_>>>()?;
         if routing_depends_on_ids(&running.catalog, self.table) || !Shortcut::PartitionPruning.is_taken() {

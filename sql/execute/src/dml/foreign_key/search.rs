@@ -81,7 +81,7 @@ impl ForeignKey<'_> {
         while let Some(page) = rows.next(PAGE_ROWS).await? {
             for row in page {
                 let row = self.conversion.compared(KeySide::Referencing, row, &running.view.types)?;
-                if let Some(key) = keys.get(&self.comparable(&row))
+                if let Some(key) = self.key_of_child(keys, &row)
                     && visit(row_key_of(self.table, row.into_iter().skip(self.positions.len()))?, *key)?
                 {
                     return Ok(true);

@@ -54,6 +54,7 @@ impl Rules {
             || self.may_change(position)
             || self.generated.iter().any(|other| self.may_change(other.position) && other.value.uses(is_it))
             || self.virtual_columns().any(|other| other.value.uses(is_it))
+            || self.required.iter().any(|(_, value)| is_update && value.uses(is_it))
             || self.checks.iter().any(|(_, check)| is_update && check.uses(is_it))
             || policies.any(|policy| policy.condition.reads_input(position))
             || self.partition_constraint.inputs().any(is_it)

@@ -110,7 +110,7 @@ fn column_row(context: &Context, place: &Place<'_>, column: &ColumnDescriptor) -
         text(column.name.as_str()),
         number.clone(),
         optional(default),
-        yes_or_no(column.nullable && domain.is_none_or(|domain| !domain.not_null)),
+        yes_or_no(!column.has_not_null() && domain.is_none_or(|domain| !domain.not_null)),
         data_type(shown.declared()),
         characters,
         octets,

@@ -1,18 +1,19 @@
 //! The constraint views of `information_schema`. NOT NULL counts as a check there, as PostgreSQL has it.
 
 use sql_catalog::pg_catalog::context::{index_columns, shown_indexes};
-use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, Table};
+use sql_catalog::{Deferrability, ForeignKeyDescriptor, IndexDescriptor, NotNullConstraint, Table};
+use sql_context::PostgresVersion;
 use sql_context::names::quote_identifier;
 
 use super::visibility::{modifiable_tables, sees_column};
-use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, shown_columns, text, yes_or_no};
+use super::{Context, Datum, Row, Rows, SystemTable, catalog, schema, text, yes_or_no};
 
 use crate::rows::{int4, optional};
 use crate::{Printer, Selection};
 
 /// The indexes that stand for PRIMARY KEY and UNIQUE.
 fn keys(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
-    shown_indexes(table).filter(|index| index.constraint && index.unique)
+    shown_indexes(table).filter(|index| index.constraint && index.is_declared_unique())
 }
 
 /// The foreign keys of a table, each with the table and the index that it refers to.
@@ -26,9 +27,22 @@ fn foreign_keys<'c>(
     })
 }
 
-/// The name PostgreSQL gives to a column's NOT NULL.
-fn not_null_name(table: &Table, column_id: u32) -> String {
-    format!("{}_{}_{column_id}_not_null", table.schema_id, table.id)
+/// The NOT NULL constraints of a table. Version 15 makes up names from OIDs.
+fn not_nulls<'t>(context: &Context, table: &'t Table) -> Vec<NotNullConstraint<'t>> {
+    let mut constraints = table.not_nulls();
+    for own in constraints.iter_mut().filter(|own| !is_version_18(context) && !own.column.not_null.has_qualifiers()) {
+        own.name = format!("{}_{}_{}_not_null", table.schema_id, table.id, own.column.id);
+    }
+    constraints
+}
+
+fn is_version_18(context: &Context) -> bool {
+    context.session.settings.postgres_version() >= PostgresVersion::V18
+}
+
+/// `check_clause`, which has lost a pair of parentheses in version 17.
+fn check_clause(context: &Context, condition: String) -> String {
+    if is_version_18(context) { condition } else { format!("({condition})") }
 }
 
 pub(super) fn table_constraints(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
@@ -49,36 +63,37 @@ pub(super) fn table_constraints(table: &SystemTable, context: &Context, selectio
         ],
     );
     for user in modifiable_tables(context).filter(|user| selection.includes(user.id, &user.name)) {
-        let mut push = |name: &str, kind: &str, when: Deferrability, nulls_distinct: Option<bool>| {
-            let place = schema(context, user.schema_id);
-            rows.push([
-                catalog(context),
-                place.clone(),
-                text(name),
-                catalog(context),
-                place,
-                text(user.name.as_str()),
-                text(kind),
-                yes_or_no(!when.is_immediate()),
-                yes_or_no(when == Deferrability::InitiallyDeferred),
-                yes_or_no(true),
-                nulls_distinct.map_or(Datum::Null, yes_or_no),
-            ]);
-        };
+        let mut push =
+            |name: &str, kind: &str, when: Deferrability, is_enforced: bool, nulls_distinct: Option<bool>| {
+                let place = schema(context, user.schema_id);
+                rows.push([
+                    catalog(context),
+                    place.clone(),
+                    text(name),
+                    catalog(context),
+                    place,
+                    text(user.name.as_str()),
+                    text(kind),
+                    yes_or_no(!when.is_immediate()),
+                    yes_or_no(when == Deferrability::InitiallyDeferred),
+                    yes_or_no(is_enforced),
+                    nulls_distinct.map_or(Datum::Null, yes_or_no),
+                ]);
+            };
         for index in keys(user) {
             match user.is_primary_constraint(index) {
-                true => push(&index.name, "PRIMARY KEY", index.deferrability, None),
-                false => push(&index.name, "UNIQUE", index.deferrability, Some(!index.nulls_not_distinct)),
+                true => push(&index.name, "PRIMARY KEY", index.deferrability, true, None),
+                false => push(&index.name, "UNIQUE", index.deferrability, true, Some(!index.nulls_not_distinct)),
             }
         }
         for key in user.foreign_keys.iter().filter(|key| !user.is_provisional(key.id)) {
-            push(&key.name, "FOREIGN KEY", key.deferrability, None);
+            push(&key.name, "FOREIGN KEY", key.deferrability, !key.not_enforced, None);
         }
         for check in &user.checks {
-            push(&check.name, "CHECK", Deferrability::NotDeferrable, None);
+            push(&check.name, "CHECK", Deferrability::NotDeferrable, !check.not_enforced, None);
         }
-        for column in shown_columns(user).filter(|column| !column.nullable) {
-            push(&not_null_name(user, column.id), "CHECK", Deferrability::NotDeferrable, None);
+        for constraint in not_nulls(context, user) {
+            push(&constraint.name, "CHECK", Deferrability::NotDeferrable, true, None);
         }
     }
     rows.finish()
@@ -210,6 +225,9 @@ pub(super) fn constraint_column_usage(table: &SystemTable, context: &Context) ->
             let columns = check.expression.own_columns().into_iter().filter_map(|id| user.column_by_id(id));
             columns.for_each(|column| push(user, &column.name, &check.name));
         }
+        for constraint in user.listed_not_nulls(context.session.settings.postgres_version()) {
+            push(user, &constraint.column.name, &constraint.name);
+        }
     }
     rows.finish()
 }
@@ -248,17 +266,19 @@ pub(super) fn check_constraints(table: &SystemTable, context: &Context) -> Vec<R
             rows.push([catalog(context), place.clone(), text(name), text(clause)]);
         };
         for check in &user.checks {
-            push(&check.name, format!("({})", Printer(context).expression(&check.expression, Some(user))));
+            push(&check.name, check_clause(context, Printer(context).expression(&check.expression, Some(user))));
         }
-        for column in shown_columns(user).filter(|column| !column.nullable) {
-            let clause = format!("{} IS NOT NULL", quote_identifier(&column.name));
-            push(&not_null_name(user, column.id), clause);
+        for NotNullConstraint { name, column, .. } in not_nulls(context, user) {
+            push(&name, format!("{} IS NOT NULL", quote_identifier(&column.name)));
         }
     }
     for ty in context.types().filter(|ty| roles.has(ty.owner)) {
         for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
-            let clause = format!("({})", Printer(context).expression(&check.expression, None));
+            let clause = check_clause(context, Printer(context).expression(&check.expression, None));
             rows.push([catalog(context), schema(context, ty.schema_id), text(&*check.name), text(clause)]);
+        }
+        if let Some(name) = crate::rows::user_types::listed_not_null(context, ty) {
+            rows.push([catalog(context), schema(context, ty.schema_id), text(name), text("VALUE IS NOT NULL")]);
         }
     }
     rows.finish()

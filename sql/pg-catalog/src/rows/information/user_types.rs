@@ -54,14 +54,9 @@ pub(super) fn domain_constraints(table: &SystemTable, context: &Context) -> Vec<
     let own = ["constraint_catalog", "constraint_schema", "constraint_name", "is_deferrable", "initially_deferred"];
     let mut rows = Rows::<8>::new(table, joined(&[&own, &["domain_catalog", "domain_schema", "domain_name"]]));
     for ty in usable_types(context) {
-        for check in ty.domain().into_iter().flat_map(|domain| &domain.checks) {
-            let own = [
-                catalog(context),
-                schema(context, ty.schema_id),
-                text(&*check.name),
-                yes_or_no(false),
-                yes_or_no(false),
-            ];
+        let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks).map(|check| check.name.clone());
+        for name in checks.chain(crate::rows::user_types::listed_not_null(context, ty)) {
+            let own = [catalog(context), schema(context, ty.schema_id), text(name), yes_or_no(false), yes_or_no(false)];
             rows.push(joined(&[&own, &type_identifier(context, ty.pg_type())]));
         }
     }

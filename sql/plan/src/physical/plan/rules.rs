@@ -18,6 +18,8 @@ pub struct RulesPlan {
     pub generated: Vec<Computed>,
     /// The positions of the generated columns that an UPDATE need not compute again.
     pub unaffected: Vec<usize>,
+    /// Values that must not be NULL, with the positions of their columns: VIRTUAL ones, and those under NOT VALID.
+    pub required: Vec<(usize, Expr)>,
     /// Predicates of partial indexes.
     pub predicates: Vec<Computed>,
     /// Index expressions.

@@ -12,9 +12,10 @@ use sql_error::{SqlError, code};
 use sql_parser::Statement;
 use sql_parser::ddl::ColumnDef;
 use sql_types::{Datum, TypeSettings, to_text};
-use sqlparser::ast::AlterColumnOperation;
+use sqlparser::ast::{AlterColumnOperation, Expr};
 
-use crate::change::plan::RowMapping;
+use super::column_type::check_foreign_keys;
+use crate::change::plan::{Conversion, RowMapping};
 use crate::change::scan::has_rows;
 use crate::change::verify::null_error;
 use crate::context::Ddl;
@@ -56,6 +57,7 @@ pub(super) async fn add_column(
 
     let column = descriptor.columns.last_mut().ok_or_else(|| SqlError::internal("no column was added"))?;
     match constant_default(&ddl.context(), column)? {
+        _ if column.is_computed_on_read => {}
         None => mapping.computed.push(column.clone()),
         Some(Datum::Null) if column.nullable => {}
         // Validation would find this too, but an online change would reject every write until then.
@@ -94,8 +96,14 @@ pub(super) async fn drop_expression(
     name: &str,
     if_exists: bool,
 ) -> Result<Arc<Table>, SqlError> {
+    let position = find_column(table, name)?;
+    if table.columns[position].is_computed_on_read {
+        let message = "ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns";
+        return Err(virtual_column_error(message, table, name));
+    }
+
     let mut changed = table.descriptor().clone();
-    if changed.columns[find_column(table, name)?].generated.take().is_none() {
+    if changed.columns[position].generated.take().is_none() {
         let message = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", table.name);
         if !if_exists {
             return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
@@ -105,14 +113,51 @@ pub(super) async fn drop_expression(
     ddl.put_table(changed).await
 }
 
-/// Describes the key that keeps a column NOT NULL, if there is one.
-fn identifying_key(table: &Table, column: u32) -> Option<&'static str> {
-    table.all_indexes().filter(|index| index.column_ids().any(|id| id == column)).find_map(|index| {
-        if index.id == table.primary.id || index.is_secondary_primary {
-            return Some("a primary key");
-        }
-        index.is_replica_identity.then_some("index used as replica identity")
-    })
+/// Replaces a generation expression. The values of a STORED column are computed again.
+pub(super) async fn set_expression(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    table: &Table,
+    name: &str,
+    expr: &Expr,
+    mapping: &mut RowMapping,
+) -> Result<Arc<Table>, SqlError> {
+    let position = find_column(table, name)?;
+    let column = &table.columns[position];
+    if column.generated.is_none() {
+        let message = format!("column \"{name}\" of relation \"{}\" is not a generated column", table.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    if table.region_position() == Some(position) {
+        return Err(SqlError::unsupported(format!("changing the expression of region column \"{name}\"")));
+    }
+    if column.is_computed_on_read && !table.checks.is_empty() {
+        let message = "ALTER TABLE / SET EXPRESSION is not supported for virtual generated columns in tables with check \
+            constraints";
+        return Err(virtual_column_error(message, table, name));
+    }
+
+    let mut builder = table_builder(ddl, table, statement);
+    builder.set_expression(position, expr)?;
+    builder.verify()?;
+    let changed = ddl.put_table(builder.table).await?;
+
+    if !column.is_computed_on_read {
+        mapping.conversions.retain(|conversion| conversion.column_id != column.id);
+        mapping.conversions.push(Conversion {
+            column_id: column.id,
+            using: None,
+            preserves_values: false,
+            needs_rewrite: true,
+        });
+        check_foreign_keys(ddl, &changed, mapping).await?;
+    }
+    Ok(changed)
+}
+
+fn virtual_column_error(message: &str, table: &Table, column: &str) -> SqlError {
+    SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+        .detail(format!("Column \"{column}\" of relation \"{}\" is a virtual generated column.", table.name))
 }
 
 pub(super) async fn alter_column(
@@ -131,11 +176,7 @@ pub(super) async fn alter_column(
                 table.name
             )));
         }
-        AlterColumnOperation::SetDefault { .. }
-        | AlterColumnOperation::DropDefault
-        | AlterColumnOperation::DropNotNull
-            if column.identity.is_some() =>
-        {
+        AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault if column.identity.is_some() => {
             return Err(SqlError::syntax(format!(
                 "column \"{name}\" of relation \"{}\" is an identity column",
                 table.name
@@ -148,15 +189,6 @@ pub(super) async fn alter_column(
             builder.set_default(name, value)?;
         }
         AlterColumnOperation::DropDefault => column.default = None,
-        AlterColumnOperation::DropNotNull if table.region_position() == Some(position) => {
-            let message = format!("column \"{name}\" is the region column of a REGIONAL BY ROW table");
-            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
-        }
-        AlterColumnOperation::DropNotNull if let Some(key) = identifying_key(table, column.id) => {
-            return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, format!("column \"{name}\" is in {key}")));
-        }
-        AlterColumnOperation::DropNotNull => column.nullable = true,
-        AlterColumnOperation::SetNotNull => column.nullable = false,
         other => return Err(SqlError::unsupported(format!("ALTER COLUMN {other}"))),
     }
     ddl.put_table(builder.table).await

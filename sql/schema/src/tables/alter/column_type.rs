@@ -79,7 +79,8 @@ pub(super) async fn alter_types(
             needs_rewrite: !keeps_bytes || is_indexed_by_expression || affects_checks,
         });
 
-        if let Some(sequence) = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id)) {
+        let sequence = column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id));
+        if let Some(sequence) = sequence.filter(|_| !context.catalog.has_inherited_identity(table, old)) {
             let clauses = SequenceClauses { data_type: Some(ast::DataType::clone(data_type)), ..Default::default() };
             let retyped = altered(ddl, (**sequence).clone(), &clauses).await?;
             ddl.put_descriptor(Descriptor::Sequence(retyped)).await?;
@@ -108,7 +109,11 @@ fn is_cast_of(using: &ast::Expr, column: &str, target: &ast::DataType) -> bool {
 }
 
 /// Locks the tables of the foreign keys on converted columns, and checks that their types still match.
-async fn check_foreign_keys(ddl: &mut Ddl<'_>, table: &Arc<Table>, mapping: &RowMapping) -> Result<(), SqlError> {
+pub(super) async fn check_foreign_keys(
+    ddl: &mut Ddl<'_>,
+    table: &Arc<Table>,
+    mapping: &RowMapping,
+) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
     let is_converted = |ids: &[u32]| ids.iter().any(|id| mapping.conversion(*id).is_some());
     let outgoing = table.foreign_keys.iter().filter(|key| is_converted(&key.columns)).map(|key| (table, key));

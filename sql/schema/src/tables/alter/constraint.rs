@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{CheckDescriptor, IndexColumn, Table};
+use sql_catalog::{CheckDescriptor, IndexColumn, LockMode, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -27,7 +27,9 @@ pub(super) async fn add_constraint(
     let mut builder = table_builder(ddl, table, statement);
     match constraint {
         TableConstraint::ForeignKey(key) => put_foreign_key(ddl, table, key, not_valid).await,
+        TableConstraint::NotNull(constraint) => super::not_null::add(ddl, table, constraint, not_valid).await,
         TableConstraint::Check(check) => {
+            let not_valid = not_valid || check.enforced == Some(false);
             let name = check.name.as_ref().map(sql_bind::normalize).filter(|_| !table.is_partition());
             let inherited = builder
                 .table
@@ -46,8 +48,11 @@ pub(super) async fn add_constraint(
                 && let Some(added) = builder.table.checks.last_mut()
             {
                 crate::tables::inheritance::check_mergeable(&ddl.context(), table, &inherited, added)?;
+                crate::tables::inheritance::check_enforced(table, added, &inherited)?;
                 ddl.notice(format!("merging constraint \"{}\" with inherited definition", added.name));
-                *added = CheckDescriptor { only_inherited: false, ..inherited };
+                let not_valid = if inherited.not_enforced { added.not_valid } else { inherited.not_valid };
+                *added =
+                    CheckDescriptor { only_inherited: false, not_valid, not_enforced: added.not_enforced, ..inherited };
             }
             ddl.put_table(builder.table).await
         }
@@ -134,16 +139,22 @@ pub(super) async fn add_using_index(
     ddl.put_table(builder.table).await
 }
 
-/// ALTER CONSTRAINT, which applies only to foreign keys.
-pub(super) async fn set_deferrability(
+/// ALTER CONSTRAINT for a foreign key. One that becomes ENFORCED is validated.
+pub(super) async fn alter_foreign_key(
     ddl: &mut Ddl<'_>,
     table: &Table,
     name: &str,
-    when: Option<ConstraintCharacteristics>,
+    asked: ConstraintCharacteristics,
 ) -> Result<Arc<Table>, SqlError> {
-    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let id = table.not_null_named(name).map_or_else(|| named(table, name), |found| Ok(found.id))?;
+    let sets_deferrability = asked.enforced.is_none() || asked.deferrable.is_some() || asked.initially.is_some();
+
+    let mut descriptor = table.descriptor().clone();
     let Some(key) = descriptor.foreign_keys.iter_mut().find(|key| key.id == id) else {
-        let message = format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name);
+        let message = match sets_deferrability {
+            true => format!("constraint \"{name}\" of relation \"{}\" is not a foreign key constraint", table.name),
+            false => format!("cannot alter enforceability of constraint \"{name}\" of relation \"{}\"", table.name),
+        };
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
     };
     if key.parent.is_some() {
@@ -151,7 +162,16 @@ pub(super) async fn set_deferrability(
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .hint("Alter the constraint of the partitioned table instead."));
     }
-    key.deferrability = deferrability(when)?;
+
+    if sets_deferrability {
+        key.deferrability = deferrability(asked);
+    }
+    if asked.enforced == Some(key.not_enforced) {
+        key.not_enforced = !key.not_enforced;
+        key.not_valid = key.not_enforced;
+        // The writers of the referenced table begin or cease to enforce it.
+        ddl.lock_with_partitions(key.referenced_table, LockMode::ShareRowExclusive).await?;
+    }
     ddl.put_table(descriptor).await
 }
 
@@ -161,6 +181,12 @@ pub(super) async fn validate_constraint(
     name: &str,
 ) -> Result<Arc<Table>, SqlError> {
     let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    if table.checks.iter().any(|check| check.id == id && check.not_enforced)
+        || table.foreign_keys.iter().any(|key| key.id == id && key.not_enforced)
+    {
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot validate NOT ENFORCED constraint"));
+    }
+
     let of_check = descriptor.checks.iter_mut().find(|check| check.id == id).map(|check| &mut check.not_valid);
     let of_key = descriptor.foreign_keys.iter_mut().find(|key| key.id == id).map(|key| &mut key.not_valid);
     let Some(not_valid) = of_check.or(of_key) else {

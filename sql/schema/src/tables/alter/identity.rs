@@ -10,6 +10,8 @@ use sql_parser::{IdentityChange, Statement};
 use crate::context::Ddl;
 use crate::objects::dependents::drop_descriptors;
 use crate::tables::build::table_builder;
+use crate::tables::inheritance::invalid_table;
+use crate::tables::not_null::incompatible_not_valid;
 use crate::tables::sequence::{altered, identity_of};
 
 pub(super) async fn alter_identity(
@@ -23,8 +25,15 @@ pub(super) async fn alter_identity(
     let (column, mut builder) = (&table.columns[position], table_builder(ddl, table, statement));
     let words = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", table.name);
     let refusal = |what: &str| Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, words(what)));
+    if context.catalog.has_inherited_identity(table, column) {
+        return Err(invalid_table("cannot change identity column of a partition"));
+    }
+
     match (change, column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id))) {
         (IdentityChange::Add(..), Some(_)) => return refusal("is already an identity column"),
+        (IdentityChange::Add(..), None) if column.not_null.not_valid => {
+            return Err(incompatible_not_valid(table, column.id));
+        }
         (IdentityChange::Add(..), None) if column.nullable => {
             return refusal("must be declared NOT NULL before identity can be added");
         }

@@ -79,7 +79,7 @@ fn own_index<'t>(ddl: &Ddl<'_>, table: &'t Table, name: &Ident) -> Result<&'t In
 
 fn check_identifies_rows(table: &Table, index: &IndexDescriptor) -> Result<(), SqlError> {
     let columns = || index.columns.iter().filter_map(|key| table.column_by_id(key.column_id));
-    let (code, kind) = if !index.unique {
+    let (code, kind) = if !index.is_declared_unique() {
         (code::WRONG_OBJECT_TYPE, "non-unique")
     } else if !index.deferrability.is_immediate() {
         (code::FEATURE_NOT_SUPPORTED, "non-immediate")

@@ -5,16 +5,18 @@ use std::sync::Arc;
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::mutation::{self, Mutant};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{CheckDescriptor, LockMode, Table};
+use sql_catalog::{CheckDescriptor, ColumnDescriptor, LockMode, Table};
 use sql_error::{SqlError, code};
 use sql_parser::{BoundClause, LinkChange, Statement};
 use sqlparser::ast::ObjectName;
 
 use crate::context::Ddl;
+use crate::tables::generated::check_same_kind;
 use crate::tables::inheritance::{
-    check_child_column, check_mergeable, check_parent, check_persistence, is_same_expression, mismatch, remapped,
-    wrong_kind,
+    check_child_column, check_enforced, check_mergeable, check_parent, check_persistence, invalid_object, mismatch,
+    remapped, wrong_kind,
 };
+use crate::tables::not_null::follows_version_18;
 use crate::tables::partition_bound::{self, default_tree, strategy_of};
 
 pub(super) async fn change_link(
@@ -85,13 +87,22 @@ async fn attach(
         );
         return Err(mismatch(message));
     }
+    if let Some(column) = table.columns.iter().find(|own| own.identity.is_some() && follows_version_18(&ddl.view())) {
+        let message =
+            format!("table \"{}\" being attached contains an identity column \"{}\"", table.name, column.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .detail("The new partition may not contain an identity column."));
+    }
     let bound = partition_bound::resolve(ddl, statement, parent, &table.name, clause).await?;
     check_compatible(&ddl.context(), parent, &table)?;
 
     let mut partition = ddl.locked_table(table.id).await?.descriptor().clone();
     partition.parents = vec![parent.id];
     partition.partition_bound = Some(bound);
-    partition.columns.iter_mut().for_each(|column| column.only_inherited = !column.hidden);
+    for column in &mut partition.columns {
+        column.only_inherited = !column.hidden;
+        column.not_null.is_local = false;
+    }
     for check in &mut partition.checks {
         check.only_inherited = parent.checks.iter().any(|inherited| inherited.name == check.name);
     }
@@ -116,6 +127,9 @@ async fn inherit(ddl: &mut Ddl<'_>, table: &Table, name: &ObjectName) -> Result<
 
     let mut child = table.descriptor().clone();
     child.parents.push(parent.id);
+    for column in child.columns.iter_mut().filter(|column| column.has_not_null()) {
+        column.not_null.is_local |= ddl.catalog().not_null_inheritance_count(table, &column.name) == 0;
+    }
     ddl.put_table(child).await?;
     ddl.raise_version(parent.id).await
 }
@@ -162,19 +176,8 @@ fn check_compatible(context: &Context, parent: &Table, child: &Table) -> Result<
             .ok_or_else(|| mismatch(format!("child table is missing column \"{name}\"")))?;
         check_child_column(child, own, inherited)?;
 
-        let problem = match (&inherited.generated, &own.generated) {
-            _ if own.nullable && !inherited.nullable => "must be marked NOT NULL",
-            (Some(_), None) => "must be a generated column",
-            (Some(one), Some(other)) if !is_same_expression(context, (one, parent), (other, child)) => {
-                "has a conflicting generation expression"
-            }
-            // Rows are routed before their generated columns are computed.
-            (None, Some(_)) if is_routed_by(context, parent, name) => {
-                "must not be generated, because it is in a partition key"
-            }
-            _ => continue,
-        };
-        return Err(mismatch(format!("column \"{name}\" in child table {problem}")));
+        check_not_null(child, own, inherited)?;
+        check_generation(context, parent, own, inherited)?;
     }
 
     for inherited in parent.checks.iter().filter(|check| !check.no_inherit) {
@@ -193,8 +196,45 @@ fn check_compatible(context: &Context, parent: &Table, child: &Table) -> Result<
             )),
             _ => error,
         })?;
+        check_enforced(child, own, inherited)?;
     }
     Ok(())
+}
+
+fn check_not_null(child: &Table, own: &ColumnDescriptor, inherited: &ColumnDescriptor) -> Result<(), SqlError> {
+    let conflict = match inherited.has_inheritable_not_null() {
+        true if !own.has_not_null() => {
+            return Err(mismatch(format!("column \"{}\" in child table must be marked NOT NULL", own.name)));
+        }
+        true if own.not_null.no_inherit => "non-inherited",
+        true if own.nullable && !inherited.nullable => "NOT VALID",
+        _ => return Ok(()),
+    };
+    let (name, child) = (child.not_null_name(own.id).unwrap_or_default(), &child.name);
+    Err(invalid_object(format!(
+        "constraint \"{name}\" conflicts with {conflict} constraint on child table \"{child}\""
+    )))
+}
+
+fn check_generation(
+    context: &Context,
+    parent: &Table,
+    own: &ColumnDescriptor,
+    inherited: &ColumnDescriptor,
+) -> Result<(), SqlError> {
+    let problem = match (&inherited.generated, &own.generated) {
+        (Some(_), None) => "must be a generated column",
+        (Some(_), Some(_)) => return check_same_kind(own, inherited, code::DATATYPE_MISMATCH),
+        (None, Some(_)) if own.is_computed_on_read || follows_version_18(&context.session) => {
+            "must not be a generated column"
+        }
+        // Rows are routed before their generated columns are computed.
+        (None, Some(_)) if is_routed_by(context, parent, &own.name) => {
+            "must not be generated, because it is in a partition key"
+        }
+        _ => return Ok(()),
+    };
+    Err(mismatch(format!("column \"{}\" in child table {problem}", own.name)))
 }
 
 /// Whether the partition key of a table, or of one above it, uses the column of this name.

@@ -13,6 +13,7 @@ pub(super) enum Pass {
     /// All type changes share one rewrite, and are computed from the row as it was before the statement.
     Type,
     Column,
+    Expression,
     NotNull,
     Key,
     /// Checks, foreign keys, defaults and identities.
@@ -43,12 +44,14 @@ pub(super) fn in_execution_order(table: &Table, changes: &[TableChange]) -> Vec<
 
 pub(super) fn pass_of(change: &TableChange) -> Pass {
     use AlterColumnOperation::{DropDefault, DropNotNull, SetDefault, SetNotNull};
-    use TableConstraint::{PrimaryKey, Unique};
+    use TableConstraint::{NotNull, PrimaryKey, Unique};
 
     let operation = match change {
         TableChange::Sql(operation) => operation,
         TableChange::AddColumn { .. } => return Pass::Column,
         TableChange::AddConstraint { constraint: PrimaryKey(_) | Unique(_), .. } => return Pass::Key,
+        TableChange::AddConstraint { constraint: NotNull(_), .. } => return Pass::NotNull,
+        TableChange::SetExpression(..) => return Pass::Expression,
         TableChange::AddConstraint { .. } => return Pass::Constraint,
         TableChange::AddExclusion(_) | TableChange::AddUsingIndex { .. } => return Pass::Key,
         TableChange::Identity(_, IdentityChange::Drop(_)) | TableChange::DropExpression(..) => return Pass::Drop,

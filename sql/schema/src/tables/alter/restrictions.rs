@@ -55,15 +55,15 @@ impl<'a> Restrictions<'a> {
                 Some(column) if catalog.column_inheritance_count(table, &column.name) > 0 => {
                     Err(invalid_table(format!("cannot drop inherited column \"{}\"", column.name)))
                 }
-                Some(_) => self.check_partitions_follow("drop column"),
+                Some(_) => self.check_partitions_follow(),
                 None => Ok(()),
             },
             Operation::AlterColumn { column_name, op: AlterColumnOperation::DropNotNull } => {
                 match catalog.partition_parent(table).and_then(|parent| parent.column(&normalize(column_name))) {
-                    Some(column) if !column.nullable => {
+                    Some(column) if column.has_not_null() => {
                         Err(invalid_table(format!("column \"{}\" is marked NOT NULL in parent table", column.name)))
                     }
-                    _ => self.check_partitions_follow("remove constraint"),
+                    _ => Ok(()),
                 }
             }
             Operation::DropConstraint { name, .. } if let Some(check) = inheritable_check(table, name) => {
@@ -72,7 +72,7 @@ impl<'a> Restrictions<'a> {
                         format!("cannot drop inherited constraint \"{}\" of relation \"{}\"", check.name, table.name);
                     return Err(invalid_table(message));
                 }
-                self.check_partitions_follow("remove constraint")
+                Ok(())
             }
             Operation::DropConstraint { name, .. } => {
                 let name = normalize(name);
@@ -121,11 +121,11 @@ impl<'a> Restrictions<'a> {
         Ok(())
     }
 
-    fn check_partitions_follow(&self, action: &str) -> Result<(), SqlError> {
+    fn check_partitions_follow(&self) -> Result<(), SqlError> {
         if !self.skips_children || !self.table.is_partitioned() {
             return Ok(());
         }
-        Err(invalid_table(format!("cannot {action} from only the partitioned table when partitions exist"))
+        Err(invalid_table("cannot drop column from only the partitioned table when partitions exist")
             .hint("Omit ONLY."))
     }
 }

@@ -9,6 +9,7 @@ use sql_parser::{TableChange, TuningChange};
 use sqlparser::ast::{AlterTableOperation, Ident};
 
 use crate::indexes::storage_parameters::{self, Target};
+use crate::tables::build::storage_letter;
 
 const STATISTICS_TARGET_MAX: i32 = 10_000;
 
@@ -29,7 +30,9 @@ pub(super) fn with_tuned_column(
         TuningChange::Statistics(target) | TuningChange::IndexStatistics(_, target) => {
             column.tuning.statistics_target = statistics_target(*target, session);
         }
-        TuningChange::Storage(mode) => column.tuning.storage = Some(storage_letter(column, &mode.value)?),
+        TuningChange::Storage(mode) => {
+            column.tuning.storage = mode.as_ref().map(|mode| storage_letter(column, &mode.value)).transpose()?;
+        }
         TuningChange::SetOptions(options) => {
             storage_parameters::set(&mut column.tuning.options, options, Target::Column)?
         }
@@ -86,7 +89,7 @@ pub(super) fn tune_index(
 }
 
 /// `None` for a negative target, which restores the default.
-fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
+pub(crate) fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
     if target < -1 {
         session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
     }
@@ -95,19 +98,4 @@ fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
         session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
     }
     u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok()
-}
-
-fn storage_letter(column: &ColumnDescriptor, mode: &str) -> Result<char, SqlError> {
-    let letter = match &*mode.to_ascii_lowercase() {
-        "plain" => 'p',
-        "external" => 'e',
-        "extended" => 'x',
-        "main" => 'm',
-        _ => return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("invalid storage type \"{mode}\""))),
-    };
-    if letter != 'p' && column.ty.typlen() != -1 {
-        let message = format!("column data type {} can only have storage PLAIN", column.ty);
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-    }
-    Ok(letter)
 }

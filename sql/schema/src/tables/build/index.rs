@@ -18,7 +18,7 @@ impl TableBuilder<'_> {
         self.add_primary(definition, is_secondary).await
     }
 
-    /// Adds a primary key. Unless it is secondary or deferrable, it replaces the hidden row ID.
+    /// Adds a primary key. Unless it is secondary, deferrable or temporal, it replaces the hidden row ID.
     pub(super) async fn add_primary(
         &mut self,
         definition: IndexDefinition,
@@ -30,11 +30,9 @@ impl TableBuilder<'_> {
         }
         let index = self.index(definition, true).await?;
 
-        for column in self.table.columns.iter_mut().filter(|column| index.column_ids().any(|id| id == column.id)) {
-            column.nullable = false;
-        }
+        index.column_ids().try_for_each(|id| self.require_for_primary_key(id))?;
 
-        if is_secondary || !index.deferrability.is_immediate() {
+        if is_secondary || index.is_checked_afterwards() {
             self.table.indexes.push(IndexDescriptor { is_secondary_primary: true, ..index });
             return Ok(());
         }
@@ -78,8 +76,8 @@ impl TableBuilder<'_> {
 
         let (columns, suffix) = match &index.exclusion {
             _ if is_primary => (String::new(), "pkey"),
-            Some(_) => (self.column_labels(&index), "excl"),
-            None => (self.column_labels(&index), if index.constraint { "key" } else { "idx" }),
+            Some(exclusion) if !exclusion.is_temporal_key => (self.column_labels(&index), "excl"),
+            _ => (self.column_labels(&index), if index.constraint { "key" } else { "idx" }),
         };
         index.name = self.relation_name(definition.name, &columns, suffix)?;
         if index.constraint {

@@ -38,6 +38,13 @@ impl TableBuilder<'_> {
 
     /// Refuses key columns that the method, the operator classes or the cluster version do not support.
     pub(super) fn check_method(&self, index: &IndexDescriptor) -> Result<(), SqlError> {
+        if let Some(period) = self.key_columns(index).pop().filter(|_| index.is_temporal_key())
+            && period.ty.range().is_none()
+        {
+            let message = format!("column \"{}\" in WITHOUT OVERLAPS is not a range or multirange type", period.name);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        }
+
         let mut is_gated = !index.class_options.is_empty()
             || (!index.included.is_empty() && (index.is_inverted() || index.exclusion.is_some()))
             || matches!(index.method, IndexMethod::Brin | IndexMethod::Spgist);

@@ -12,7 +12,11 @@ use sql_parser::TableElement;
 use sql_parser::ddl::{ColumnDef, ColumnOption};
 
 use super::{TableBuilder, check_constraint_name};
-use crate::tables::inheritance::{check_mergeable, check_same_type, is_same_expression, mismatch, remapped};
+use crate::tables::generated::check_same_kind;
+use crate::tables::inheritance::{
+    check_enforced, check_mergeable, check_same_type, is_same_expression, mismatch, remapped,
+};
+use crate::tables::not_null::{self, follows_version_18};
 
 impl TableBuilder<'_> {
     /// Adds the names and types of a parent's columns.
@@ -37,8 +41,11 @@ impl TableBuilder<'_> {
 
         for option in &definition.options {
             match option.option {
-                ColumnOption::Identity(..) | ColumnOption::Generated(_) => {
-                    return Err(SqlError::unsupported("GENERATED for a column of a partition or a typed table"));
+                ColumnOption::Identity(..) => {
+                    return Err(SqlError::unsupported("an identity column in a partition or a typed table"));
+                }
+                ColumnOption::Generated { .. } if self.table.of_type.is_some() => {
+                    return Err(SqlError::unsupported("a generated column in a typed table"));
                 }
                 ColumnOption::Collation(_) => {
                     self.notices.push(format!("column \"{name}\" keeps its inherited collation"))
@@ -58,7 +65,7 @@ impl TableBuilder<'_> {
         for parent in parents {
             for check in &parent.checks {
                 // The table has no rows that could violate it.
-                self.inherit_check(parent, &CheckDescriptor { not_valid: false, ..check.clone() }).await?;
+                self.inherit_check(parent, &CheckDescriptor { not_valid: check.not_enforced, ..check.clone() }).await?;
             }
         }
         Ok(())
@@ -81,6 +88,13 @@ impl TableBuilder<'_> {
         check_mergeable(&self.context, &self.table, &self.table.checks[position], &copy)?;
 
         let own = &mut self.table.checks[position];
+        if own.only_inherited && own.not_enforced {
+            // It is enforced if that of any parent is.
+            (own.not_enforced, own.not_valid) = (copy.not_enforced, copy.not_valid);
+        }
+        check_enforced(&self.table, &self.table.checks[position], &copy)?;
+
+        let own = &mut self.table.checks[position];
         if !own.only_inherited {
             self.notices.push(format!("merging constraint \"{}\" with inherited definition", check.name));
             own.only_inherited = self.table.partition_bound.is_some();
@@ -101,20 +115,24 @@ impl TableBuilder<'_> {
             |problem: &str| SqlError::new(code::INVALID_COLUMN_DEFINITION, format!("column \"{name}\" {problem}"));
 
         let mut merged = own.clone();
-        let mut is_generated = None;
+        let mut generation = None;
         for parent in parents {
             let Some(inherited) = parent.matching_column(&self.table, own.id) else { continue };
             check_same_type(own, inherited, |what| format!("column \"{name}\" has a {what} conflict"))?;
-            if *is_generated.get_or_insert(inherited.generated.is_some()) != inherited.generated.is_some() {
+            let kind = inherited.generated.as_ref().map(|_| inherited.is_computed_on_read);
+            if *generation.get_or_insert(kind) != kind {
                 return Err(mismatch(format!("inherited column \"{name}\" has a generation conflict")));
             }
             if merged.tuning.storage.zip(inherited.tuning.storage).is_some_and(|(own, other)| own != other) {
                 return Err(mismatch(format!("column \"{name}\" has a storage parameter conflict")));
             }
             merged.tuning.storage = merged.tuning.storage.or(inherited.tuning.storage);
-            merged.nullable &= inherited.nullable;
+            merge_not_null(own, &mut merged, (parent, inherited))?;
+            self.check_own_generation(own, inherited)?;
+            merged.is_computed_on_read |= inherited.is_computed_on_read;
 
             let (expression, slot, kind) = match (&inherited.generated, &inherited.default) {
+                (Some(_), _) if own.generated.is_some() => continue,
                 (Some(_), _) if overrides => {
                     return Err(invalid("inherits from a generated column but specifies its own value"));
                 }
@@ -133,6 +151,43 @@ impl TableBuilder<'_> {
         }
         Ok(merged)
     }
+
+    /// A child may replace a generation expression. Version 15 also lets an inheritance child add a STORED one.
+    fn check_own_generation(&self, own: &ColumnDescriptor, inherited: &ColumnDescriptor) -> Result<(), SqlError> {
+        let may_add =
+            !own.is_computed_on_read && !self.table.is_partition() && !follows_version_18(&self.context.session);
+        match (&own.generated, &inherited.generated) {
+            (Some(_), Some(_)) => check_same_kind(own, inherited, code::INVALID_COLUMN_DEFINITION),
+            (Some(_), None) if !may_add => {
+                let message = format!("child column \"{}\" specifies generation expression", own.name);
+                Err(SqlError::new(code::INVALID_COLUMN_DEFINITION, message)
+                    .hint("A child table column cannot be generated unless its parent column is."))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Adds a parent's NOT NULL constraint to `merged`, which began as the declared column `own`.
+fn merge_not_null(
+    own: &ColumnDescriptor,
+    merged: &mut ColumnDescriptor,
+    (parent, inherited): (&Table, &ColumnDescriptor),
+) -> Result<(), SqlError> {
+    if !inherited.has_inheritable_not_null() {
+        return Ok(());
+    }
+    if own.not_null.no_inherit {
+        return Err(mismatch(format!("cannot define not-null constraint with NO INHERIT on column \"{}\"", own.name))
+            .detail("The column has an inherited not-null constraint."));
+    }
+
+    if !merged.has_not_null() {
+        // The table has no rows that could violate it.
+        not_null::inherit(merged, parent, inherited.id, true);
+    }
+    merged.not_null.is_local = own.has_not_null();
+    Ok(())
 }
 
 /// DEFAULT NULL overrides an inherited default, although it is not stored.

@@ -3,8 +3,8 @@
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{
-    ColumnDescriptor, IndexDescriptor, Privileges, RelationRef, SequenceDescriptor, StatisticsDescriptor, Table,
-    TablePart,
+    ColumnDescriptor, IndexDescriptor, NotNullConstraint, Privileges, RelationRef, SequenceDescriptor,
+    StatisticsDescriptor, Table, TablePart,
 };
 use sql_error::SqlError;
 use sqlparser::ast::ObjectName;
@@ -34,13 +34,25 @@ impl TableBuilder<'_> {
 
         for column in columns.iter().filter(|_| included.contains(&"generated")) {
             let generated = column.generated.as_ref().map(|expression| self.remapped(&model, expression));
-            self.column_mut(&column.name)?.generated = generated.transpose()?;
+            let copy = self.column_mut(&column.name)?;
+            copy.generated = generated.transpose()?;
+            copy.is_computed_on_read = column.is_computed_on_read;
+        }
+
+        for NotNullConstraint { name, column, .. } in model.not_nulls() {
+            let copy = self.column_mut(&column.name)?;
+            copy.set_not_null(true);
+            copy.not_null.name = Some(name);
+            copy.not_null.no_inherit = column.not_null.no_inherit;
+            copy.not_null.comment = column.not_null.comment.clone().filter(|_| included.contains(&"comments"));
         }
 
         for check in model.checks.iter().filter(|_| included.contains(&"constraints")) {
             let expression = self.remapped(&model, &check.expression)?;
-            let id = self.add_stored_check(Some(check.name.clone()), expression, check.no_inherit).await?;
-            copies.push([check.id, id].map(TablePart::Constraint));
+            let copy = self.add_stored_check(Some(check.name.clone()), expression).await?;
+            copy.no_inherit = check.no_inherit;
+            (copy.not_enforced, copy.not_valid) = (check.not_enforced, check.not_enforced);
+            copies.push([check.id, copy.id].map(TablePart::Constraint));
         }
 
         if included.contains(&"indexes") {
@@ -116,12 +128,21 @@ impl TableBuilder<'_> {
     async fn add_statistics_like(&mut self, model: &Table, object: &StatisticsDescriptor) -> Result<u32, SqlError> {
         let (id, table) = (self.manager.allocate_id().await?, &self.table);
         let own = object.columns.iter().filter_map(|id| table.column(&model.column_by_id(*id)?.name));
-        let (columns, names): (Vec<u32>, Vec<&str>) = own.map(|column| (column.id, &*column.name)).unzip();
+        let (columns, mut names): (Vec<u32>, Vec<&str>) = own.map(|column| (column.id, &*column.name)).unzip();
+        names.extend(object.expressions.iter().map(|_| "expr"));
+        let expressions = object.expressions.iter().map(|own| self.remapped(model, own)).collect::<Result<_, _>>()?;
         let name = free_name(&table.name, &names.join("_"), "stat", |name| {
             self.context.statistics_in(table.schema_id, name).is_none()
                 && table.statistics.iter().all(|other| other.name != *name)
         });
-        self.table.statistics.push(StatisticsDescriptor { id, name, columns, kinds: object.kinds.clone() });
+        self.table.statistics.push(StatisticsDescriptor {
+            id,
+            name,
+            columns,
+            expressions,
+            kinds: object.kinds.clone(),
+            target: None,
+        });
         Ok(id)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kv_types::version::Feature;
 use sql_catalog::{Catalog, ForeignKeyDescriptor, LockMode, Table};
 use sql_error::{SqlError, code};
 use sql_execute::dml::foreign_key::{ForeignKey, verify_foreign_key};
@@ -11,21 +12,22 @@ use crate::context::Ddl;
 use crate::tables::build::constraint_name;
 use crate::tables::foreign_key::check_actions;
 
-/// A new foreign key of a partitioned table must cover all of its rows.
-pub(super) fn check_new(
-    catalog: &Catalog,
-    table: &Table,
-    key: &ForeignKeyDescriptor,
-    only: bool,
-) -> Result<(), SqlError> {
-    let action = match (only, key.not_valid) {
-        (true, _) => "use ONLY for",
-        (_, true) => "add NOT VALID",
-        _ => return Ok(()),
-    };
+/// Older nodes would mark it as valid without checking the partitions.
+const UNVALIDATED_KEYS: Feature = Feature::v6("a NOT VALID foreign key on a partitioned table");
+
+/// A new foreign key of a partitioned table must apply to all of its partitions.
+pub(super) fn check_new(ddl: &Ddl<'_>, table: &Table, key: &ForeignKeyDescriptor, only: bool) -> Result<(), SqlError> {
+    if key.not_valid {
+        ddl.node.cluster.require(UNVALIDATED_KEYS)?;
+    }
+    if !only {
+        return Ok(());
+    }
+    let catalog = ddl.catalog();
     let (table, referenced) = (&table.name, catalog.table(key.referenced_table).map_or("", |table| &table.name));
-    let message =
-        format!("cannot {action} foreign key on partitioned table \"{table}\" referencing relation \"{referenced}\"");
+    let message = format!(
+        "cannot use ONLY for foreign key on partitioned table \"{table}\" referencing relation \"{referenced}\""
+    );
     Err(SqlError::new(code::WRONG_OBJECT_TYPE, message))
 }
 
@@ -38,7 +40,7 @@ pub(super) fn check_attachable(catalog: &Catalog, key: &ForeignKeyDescriptor, pa
     Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }
 
-/// Gives these partitions, and theirs, a validated clone of a foreign key. An equivalent key is attached instead.
+/// Gives these partitions, and theirs, a clone of a foreign key. An equivalent key is attached instead.
 pub(super) async fn clone_to(
     ddl: &mut Ddl<'_>,
     (parent, key): (&Table, &ForeignKeyDescriptor),
@@ -54,8 +56,17 @@ pub(super) async fn clone_to(
 
             let existing = table.foreign_keys.iter_mut().find(|own| are_equivalent(own, &clone));
             if let Some(own) = existing {
+                if own.not_enforced != key.not_enforced {
+                    let message = format!(
+                        "constraint \"{}\" enforceability conflicts with constraint \"{}\" on relation \"{}\"",
+                        key.name, own.name, table.name
+                    );
+                    return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+                }
                 own.parent = Some(above);
+                let attached = own.id;
                 ddl.put_table(table).await?;
+                follow_state(ddl, (id, attached), key).await?;
                 continue;
             }
 
@@ -76,23 +87,39 @@ pub(super) async fn clone_to(
 }
 
 fn are_equivalent(own: &ForeignKeyDescriptor, clone: &ForeignKeyDescriptor) -> bool {
-    *own == ForeignKeyDescriptor { id: own.id, name: own.name.clone(), ..clone.clone() }
+    let ForeignKeyDescriptor { id, not_valid, not_enforced, .. } = *own;
+    *own == ForeignKeyDescriptor { id, name: own.name.clone(), not_valid, not_enforced, ..clone.clone() }
 }
 
-/// Applies ALTER CONSTRAINT to the clones of a foreign key.
-pub(super) async fn copy_deferrability(ddl: &mut Ddl<'_>, table: &Table, name: &str) -> Result<(), SqlError> {
+/// Applies ALTER CONSTRAINT or VALIDATE CONSTRAINT to the clones of a foreign key.
+pub(super) async fn copy_state(ddl: &mut Ddl<'_>, table: &Table, name: &str) -> Result<(), SqlError> {
     let Some(key) = table.foreign_keys.iter().find(|key| key.name == name) else { return Ok(()) };
     ddl.lock_with_partitions(table.id, ddl.lock_mode).await?;
+    follow_state(ddl, (table.id, key.id), key).await
+}
 
+/// Gives a table's foreign key and its clones the deferrability and enforcement of `model`, and validates them if it is valid.
+async fn follow_state(
+    ddl: &mut Ddl<'_>,
+    (table, key): (u32, u32),
+    model: &ForeignKeyDescriptor,
+) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
-    for (partition, id) in catalog.part_tree(table.id, key.id).into_iter().skip(1) {
+    for (partition, id) in catalog.part_tree(table, key) {
         let mut changed = partition.descriptor().clone();
-        changed
-            .foreign_keys
-            .iter_mut()
-            .filter(|own| own.id == id)
-            .for_each(|own| own.deferrability = key.deferrability);
-        ddl.put_table(changed).await?;
+        let Some(own) = changed.foreign_keys.iter_mut().find(|own| own.id == id) else { continue };
+        let was_valid = !own.not_valid;
+        own.deferrability = model.deferrability;
+        own.not_enforced = model.not_enforced;
+        own.not_valid = model.not_enforced || (model.not_valid && own.not_valid);
+
+        let own = own.clone();
+        if changed != *partition.descriptor() {
+            ddl.put_table(changed).await?;
+        }
+        if !was_valid {
+            validate(ddl, partition.id, &own).await?;
+        }
     }
     Ok(())
 }
@@ -100,7 +127,8 @@ pub(super) async fn copy_deferrability(ddl: &mut Ddl<'_>, table: &Table, name: &
 /// Checks that no row refers to a detached partition through its former parent. `partition` is its version with clones.
 pub(crate) async fn validate_detached(ddl: &mut Ddl<'_>, parent: u32, partition: &Table) -> Result<(), SqlError> {
     let catalog = ddl.catalog();
-    let incoming = Vec::from_iter(catalog.references_to(parent).filter(|(_, key)| key.parent.is_none()));
+    let incoming =
+        Vec::from_iter(catalog.references_to(parent).filter(|(_, key)| key.parent.is_none() && !key.not_enforced));
     for (table, key) in incoming {
         ddl.lock_with_partitions(table.id, LockMode::Share).await?;
         use_both_ends(ddl, table.id, key).await?;
@@ -134,9 +162,11 @@ pub(crate) async fn validate_detached(ddl: &mut Ddl<'_>, parent: u32, partition:
     Ok(())
 }
 
-/// Validates the rows of one table, without those of its partitions.
+/// Validates the rows of one table, without those of its partitions, unless the key is NOT VALID.
 async fn validate(ddl: &mut Ddl<'_>, table: u32, key: &ForeignKeyDescriptor) -> Result<(), SqlError> {
-    let Some(table) = ddl.table_by_id(table).filter(|table| !table.is_partitioned()) else { return Ok(()) };
+    let Some(table) = ddl.table_by_id(table).filter(|table| !table.is_partitioned() && !key.not_valid) else {
+        return Ok(());
+    };
     use_both_ends(ddl, table.id, key).await?;
     verify_foreign_key(&ddl.running(Arc::from([])), &table, key, None).await
 }

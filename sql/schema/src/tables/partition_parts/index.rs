@@ -28,23 +28,32 @@ pub(super) enum Cause {
 /// Refuses the constraints of a partitioned table that its partitions could not enforce separately.
 pub(super) fn check_partitioned(table: &Table) -> Result<(), SqlError> {
     let refuse = |message: &str| SqlError::new(code::FEATURE_NOT_SUPPORTED, message);
-    if table.is_partitioned() && table.indexes.iter().any(|index| index.exclusion.is_some()) {
-        return Err(refuse("exclusion constraints are not supported on partitioned tables"));
-    }
-
-    for index in table.primary_key().into_iter().chain(&table.indexes).filter(|index| index.unique) {
-        let kind = if table.is_primary_constraint(index) { "PRIMARY KEY" } else { "UNIQUE" };
+    let indexes = table.primary_key().into_iter().chain(&table.indexes);
+    for index in indexes.filter(|index| index.unique || index.exclusion.is_some()) {
+        let kind = match index.is_declared_unique() {
+            true if table.is_primary_constraint(index) => "PRIMARY KEY",
+            true => "UNIQUE",
+            false => "EXCLUDE",
+        };
         for (position, column) in table.partition_columns().enumerate() {
             if column.is_virtual() {
                 return Err(refuse(&format!("unsupported {kind} constraint with partition key definition"))
                     .detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
             }
             let equality = table.partition_collation(position).equality();
-            if !index.columns.iter().any(|key| key.column_id == column.id && key.collation.equality() == equality) {
+            let is_it = |key: &IndexColumn| key.column_id == column.id && key.collation.equality() == equality;
+            let Some(place) = index.columns.iter().position(is_it) else {
                 let (table, column) = (&table.name, &column.name);
                 return Err(refuse("unique constraint on partitioned table must include all partitioning columns").detail(
                     format!("{kind} constraint on table \"{table}\" lacks column \"{column}\" which is part of the partition key."),
                 ));
+            };
+            if let Some(operator) = index.exclusion.as_ref().map(|own| &own.operators[place]).filter(|own| *own != "=")
+            {
+                return Err(refuse(&format!(
+                    "cannot match partition key to index on column \"{}\" using non-equal operator \"{operator}\"",
+                    column.name
+                )));
             }
         }
     }

@@ -9,7 +9,7 @@ use sql_error::{SqlError, code};
 use sql_parser::ObjectOption;
 use sql_types::Collation;
 
-use crate::types::collation::is_known_locale;
+use crate::types::collation::{built_in_locale, is_known_locale};
 
 const OPTIONS: [&str; 7] = ["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];
 
@@ -29,6 +29,7 @@ pub(super) fn define(context: &Context, options: &[ObjectOption]) -> Result<Obje
     };
     let locale = match text("provider").map(|provider| provider.to_lowercase()).as_deref() {
         Some("icu") => Locale { icu: Some(locale_name("locale")?), ..Locale::default() },
+        Some("builtin") => built_in_locale(Some(locale_name("locale")?))?,
         Some("libc") | None => {
             Locale { collate: locale_name("lc_collate")?, ctype: locale_name("lc_ctype")?, ..Locale::default() }
         }

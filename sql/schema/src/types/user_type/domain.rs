@@ -22,8 +22,8 @@ use crate::change::scan::Pages;
 use crate::change::type_change::Alteration;
 use crate::context::Ddl;
 use crate::definitions::{functions, require_execute, resolve_expression};
-use crate::indexes::index_definition::refuse_unenforced;
 use crate::names::free_name;
+use crate::tables::not_null::{NOT_NULL_CONSTRAINTS, follows_version_18};
 
 const ROUTINES_IN_CHECKS: Feature = Feature::catalog_v5("a procedural function in a domain constraint");
 
@@ -44,7 +44,7 @@ pub(super) async fn new_domain(
     }
 
     let default = catalog.domains_of(over.declared()).next().and_then(|(_, base)| base.default.clone());
-    let mut domain = DomainDefinition { over, not_null: false, default, checks: Vec::new() };
+    let mut domain = DomainDefinition { over, not_null: false, not_null_name: None, default, checks: Vec::new() };
     for option in options {
         if let ColumnOption::Collation(collation) = &option.option {
             domain.over.collation = find_collation(&catalog, &view, collation, domain.over.base)?;
@@ -55,8 +55,13 @@ pub(super) async fn new_domain(
     let mut not_null = None;
     for ColumnOptionDef { name: constraint, option } in options {
         match option {
-            ColumnOption::Null | ColumnOption::NotNull => {
-                domain.not_null = *option == ColumnOption::NotNull;
+            ColumnOption::NotNull { no_inherit: true } => {
+                let message = "not-null constraints for domains cannot be marked NO INHERIT";
+                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+            }
+            ColumnOption::Null | ColumnOption::NotNull { .. } => {
+                domain.not_null = *option != ColumnOption::Null;
+                domain.not_null_name = constraint.as_ref().filter(|_| domain.not_null).map(normalize);
                 if *not_null.get_or_insert(domain.not_null) != domain.not_null {
                     return Err(SqlError::syntax("conflicting NULL/NOT NULL constraints"));
                 }
@@ -72,8 +77,11 @@ pub(super) async fn new_domain(
                 let message = "check constraints for domains cannot be marked NO INHERIT";
                 return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
             }
+            ColumnOption::Check(check) if check.enforced == Some(false) => {
+                let message = "specifying constraint enforceability not supported for domains";
+                return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));
+            }
             ColumnOption::Check(check) => {
-                refuse_unenforced(check.enforced)?;
                 let check = new_check(ddl, statement, &domain, &name, constraint.as_ref(), &check.expr).await?;
                 domain.checks.push(check);
             }
@@ -94,15 +102,10 @@ pub(super) async fn alter_domain(
     let mut domain = alteration.ty.domain().cloned().ok_or_else(|| SqlError::internal("not a domain"))?;
     let (own, mut to_validate) = (&alteration.ty.name, None);
     match change {
+        _ if alter_not_null(ddl, alteration, &mut domain, change).await? => {}
         TypeChange::SetDefault(None) => domain.default = None,
         TypeChange::SetDefault(Some(default)) => {
             domain.default = Some(resolve_default(ddl, statement, &domain, own, default)?)
-        }
-        TypeChange::SetNotNull(not_null) => {
-            if *not_null && !domain.not_null {
-                verify_stored(ddl, alteration, None).await?;
-            }
-            domain.not_null = *not_null;
         }
         TypeChange::AddCheck { name, condition, not_valid } => {
             let check = new_check(ddl, statement, &domain, own, name.as_ref(), condition).await?;
@@ -136,6 +139,38 @@ pub(super) async fn alter_domain(
 
     alteration.ty.definition = TypeDefinition::Domain(domain);
     Ok(())
+}
+
+/// Applies a change if it concerns the domain's NOT NULL constraint. Returns whether it does.
+async fn alter_not_null(
+    ddl: &mut Ddl<'_>,
+    alteration: &Alteration,
+    domain: &mut DomainDefinition,
+    change: &TypeChange,
+) -> Result<bool, SqlError> {
+    let own = &alteration.ty.name;
+    let current = domain.not_null_constraint(own);
+    let is_it = |name: &Ident| current == Some(normalize(name));
+    // A script for version 15 means a check that it may have given the default name.
+    let is_known = domain.not_null_name.is_some() || follows_version_18(&ddl.view());
+
+    let (not_null, name) = match change {
+        TypeChange::SetNotNull(true) | TypeChange::AddNotNull(_) if domain.not_null => return Ok(true),
+        TypeChange::SetNotNull(not_null) => (*not_null, None),
+        TypeChange::AddNotNull(name) => (true, name.as_ref()),
+        TypeChange::RenameCheck { old, new } if is_it(old) => (true, Some(new)),
+        TypeChange::DropCheck { name, if_exists } if is_it(name) && (is_known || !if_exists) => (false, None),
+        _ => return Ok(false),
+    };
+    if name.is_some() {
+        ddl.node.cluster.require(NOT_NULL_CONSTRAINTS)?;
+    }
+    domain.not_null_name = name.map(|name| new_name(domain, own, name)).transpose()?;
+    if not_null && !domain.not_null {
+        verify_stored(ddl, alteration, None).await?;
+    }
+    domain.not_null = not_null;
+    Ok(true)
 }
 
 /// Verifies all stored values of a domain against a condition; without one, that none is NULL.

@@ -95,7 +95,7 @@ impl Session {
         let (catalog, view, roles) = (self.catalog(), self.view(), self.roles());
         for object in objects {
             let name = match object {
-                Maintained::Relation(name, _) | Maintained::Index(name, _) => name,
+                Maintained::Relation { name, .. } | Maintained::Index(name, _) => name,
                 Maintained::Database(name) => {
                     let database = catalog.database(&normalize(name)).filter(|_| !roles.has(MAINTAIN_OID));
                     return database.map_or(Ok(()), |database| roles.require_ownership(database.securable()));
@@ -132,12 +132,18 @@ fn tables_of(named: &[Maintained], catalog: &Catalog, view: &SessionView) -> Vec
     }
 
     let table_of = |object: &Maintained| match object {
-        Maintained::Relation(name, _) | Maintained::Index(name, _) => {
+        Maintained::Relation { name, .. } | Maintained::Index(name, _) => {
             find_table(catalog, view, &name_parts(name).ok()?).ok()
         }
         Maintained::Database(_) => None,
     };
-    named.iter().filter_map(table_of).flat_map(|table| catalog.with_partitions(table.id)).cloned().collect()
+    let with_partitions = |object: &Maintained| match (table_of(object), object) {
+        (Some(table), Maintained::Relation { only: false, .. } | Maintained::Index(..)) => {
+            catalog.with_partitions(table.id).into_iter().cloned().collect()
+        }
+        (table, _) => Vec::from_iter(table),
+    };
+    named.iter().flat_map(with_partitions).collect()
 }
 
 /// Waits for each table that the role may maintain. With SKIP_LOCKED, returns the IDs of the locked ones instead.
@@ -173,7 +179,7 @@ async fn wait_for_tables(
 
 /// The name of the object, if it is a system table.
 fn system_table(object: &Maintained) -> Option<&'static str> {
-    let Maintained::Relation(name, _) = object else { return None };
+    let Maintained::Relation { name, .. } = object else { return None };
     let parts = name_parts(name).ok()?;
     let (name, qualifier) = parts.split_last()?;
     pg_catalog::table(qualifier.last().map_or("pg_catalog", String::as_str), name).map(|table| table.name)
@@ -181,7 +187,7 @@ fn system_table(object: &Maintained) -> Option<&'static str> {
 
 fn find(object: &Maintained, catalog: &Catalog, view: &SessionView) -> Result<(), SqlError> {
     match object {
-        Maintained::Relation(name, columns) => {
+        Maintained::Relation { name, columns, .. } => {
             let parts = name_parts(name)?;
             let is_system = system_table(object).is_some();
             match find_table(catalog, view, &parts) {
