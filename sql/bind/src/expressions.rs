@@ -35,6 +35,7 @@ pub(crate) mod relation_read;
 pub(crate) mod rights;
 pub(crate) mod routine;
 pub(crate) mod sort_keys;
+pub(crate) mod sql_json;
 pub(crate) mod traversal;
 pub(crate) mod user_aggregate;
 pub(crate) mod user_cast;

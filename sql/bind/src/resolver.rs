@@ -31,6 +31,7 @@ mod query;
 mod relation;
 mod scope;
 mod select;
+mod sql_json;
 mod store;
 mod subquery;
 mod table_function;

@@ -47,8 +47,14 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         text_search::register,
         notations::register,
     ];
-    let of_json =
-        [jsonb::register, json_build::register, json_parts::register, json_path::register, json_records::register];
+    let of_json = [
+        jsonb::register,
+        json_build::register,
+        json_parts::register,
+        json_path::register,
+        json_records::register,
+        crate::sql_json::register,
+    ];
     let others = [
         degrees::register,
         math::register,

@@ -21,7 +21,8 @@ use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
 
 use super::jsonb::document;
 use super::registry::{Arg, Body, Call, Overload, Registry, Ret, Rows, elements};
-use evaluate::{Evaluator, is_suppressible};
+pub(super) use evaluate::{Evaluator, is_suppressible};
+pub(super) use item::Item;
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| exists(&Query::run(call, a, Caller::Operator)?));
@@ -118,6 +119,7 @@ impl Query {
         let evaluator = Evaluator {
             root: document(&a[0]),
             variables,
+            passed: &[],
             is_lax: path.is_lax,
             letters: call.context.database_letters(),
             zone: (caller == Caller::FunctionWithZone).then(|| call.settings()),
@@ -138,7 +140,7 @@ impl Query {
 }
 
 /// Parses a path. Each thread caches a few short ones, since a query applies the same paths to every row.
-fn parsed(text: &str) -> Result<Rc<json_path::Path>, SqlError> {
+pub(super) fn parsed(text: &str) -> Result<Rc<json_path::Path>, SqlError> {
     const CACHED_PATHS: usize = 8;
     const CACHED_BYTES_MAX: usize = 512;
     thread_local! {

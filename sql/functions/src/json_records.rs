@@ -97,7 +97,7 @@ fn record(object: &str, fields: &Arc<[Field]>, base: &Datum, settings: &TypeSett
 }
 
 /// A string is the text of a value of any type but json and jsonb.
-fn value(part: &str, ty: &Type, base: &Datum, settings: &TypeSettings) -> Result<Datum> {
+pub(super) fn value(part: &str, ty: &Type, base: &Datum, settings: &TypeSettings) -> Result<Datum> {
     match (kind_of(part), ty.base.element()) {
         ("null", _) => Ok(Datum::Null),
         ("string", _) if !matches!(ty.base, Json | Jsonb) => {

@@ -55,6 +55,7 @@ mod series;
 mod snapshots;
 mod sort_keys;
 mod specials;
+mod sql_json;
 mod strings;
 mod system;
 mod system_columns;
@@ -81,6 +82,7 @@ pub use resolve::{
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
 pub use sql_catalog::string_order::StringOrder;
 pub use sql_extensions::Volatility;
+pub use sql_json::{SQL_JSON, SQL_JSON_STABLE, SQL_JSON_TABLE};
 pub use system_columns::{CTID_OF, SAMPLE_OF, SAMPLE_SHARE, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
 pub use trigrams::{is_trigram_operator, similarity_threshold};

@@ -43,6 +43,7 @@ mod schedule;
 mod schema_objects;
 mod sequence;
 mod session;
+mod sql_json;
 mod statement;
 mod statistics;
 mod table;
@@ -57,6 +58,7 @@ pub use query::select_from;
 pub mod syntax {
     pub use super::expression::{cast, is_absent_operand};
     pub use super::from::{call_and_definitions, is_only};
+    pub use super::sql_json::json_construct;
 }
 
 use std::fmt::Display;

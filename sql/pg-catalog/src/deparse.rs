@@ -27,6 +27,7 @@ mod precedence;
 mod qualifier;
 mod query;
 mod scope;
+mod sql_json;
 mod using_joins;
 mod write;
 

@@ -49,6 +49,7 @@ mod pg_type;
 pub mod range;
 mod settings;
 pub mod special;
+pub mod sql_json;
 mod sql_name;
 mod style;
 mod text;

@@ -50,6 +50,7 @@ impl ExprBuilder<'_> {
             }
             NodeKind::Any(symbol) => self.quantified(symbol, next(), next(), false),
             NodeKind::All(symbol) => self.quantified(symbol, next(), next(), true),
+            NodeKind::SqlJson(construct) => self.sql_json(construct, args),
             NodeKind::Row => Ok(row(args)),
             NodeKind::Field(field) => self.field(next(), field),
             NodeKind::Subscripts(subscripts) => self.subscripted(next(), Bracket::list(subscripts, args)),

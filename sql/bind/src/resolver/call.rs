@@ -6,7 +6,8 @@ use sql_types::{Datum, PgType, Type};
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
 use sqlparser::tokenizer::Location;
 
-use super::callee::Target;
+use super::callee::{Target, check_not_aggregate};
+use super::sql_json::is_aggregate;
 use super::{Resolver, Value};
 use crate::errors::{Result, fail, placed};
 use crate::expressions::aggregate::{CallKind, CallOperands, TypedAggregate};
@@ -65,7 +66,7 @@ impl<'a> Resolver<'a> {
         }
 
         let mut call = Call { is_distinct, ..Call::new(Callee::BuiltIn(name), notation) };
-        let values = self.arguments(args, &mut call)?;
+        let mut values = self.arguments(args, &mut call)?;
 
         let mut operands = CallOperands::default();
         (call.order_by, operands.order) = self.sort_values(order)?;
@@ -75,7 +76,32 @@ impl<'a> Resolver<'a> {
             (call.filter, operands.filter) = (Some(node), Some(expr));
         }
 
-        let target = self.choose_callee(&syntax.name, &mut call, &values, syntax.over.is_some())?;
+        match self.json_construct(&syntax.name, &call, &values)? {
+            Some(construct) if is_aggregate(&construct) => {
+                let returning = self.json_aggregate(&construct, &mut call, &mut values)?;
+                let value = self.chosen_call(syntax, call, Target::Function, values, operands)?;
+                self.json_aggregate_value(value, returning)
+            }
+            Some(construct) if syntax.over.is_none() => {
+                check_not_aggregate(construct.form.name(), &call)?;
+                self.json_operation(construct, values)
+            }
+            _ => {
+                let target = self.choose_callee(&syntax.name, &mut call, &values, syntax.over.is_some())?;
+                self.chosen_call(syntax, call, target, values, operands)
+            }
+        }
+    }
+
+    /// A call whose callee is chosen.
+    fn chosen_call(
+        &mut self,
+        syntax: &'a ast::Function,
+        call: Call,
+        target: Target,
+        values: Vec<Value>,
+        operands: CallOperands,
+    ) -> Result<Value> {
         match &syntax.over {
             Some(over) => {
                 let (window, keys) = self.window(&syntax.name, over)?;
@@ -91,11 +117,17 @@ impl<'a> Resolver<'a> {
         let mut call = Call::new(Callee::BuiltIn(function_name(name)?), CallSyntax::Plain);
         let values = self.arguments(args, &mut call)?;
 
-        let target = self.choose_callee(name, &mut call, &values, false)?;
-        match self.exprs.call_kind(&call) {
-            CallKind::Plain => self.plain_call(call, target, values),
-            _ => fail(code::GROUPING_ERROR, "aggregate functions are not allowed in functions in FROM"),
+        match self.json_construct(name, &call, &values)? {
+            Some(construct) if is_aggregate(&construct) => {}
+            Some(construct) => return self.json_operation(construct, values),
+            None => {
+                let target = self.choose_callee(name, &mut call, &values, false)?;
+                if self.exprs.call_kind(&call) == CallKind::Plain {
+                    return self.plain_call(call, target, values);
+                }
+            }
         }
+        fail(code::GROUPING_ERROR, "aggregate functions are not allowed in functions in FROM")
     }
 
     /// The call of a CALL statement.

@@ -92,7 +92,7 @@ impl Resolver<'_> {
     }
 
     /// The names and types of the arguments.
-    fn typed_arguments(&self, call: &Call, values: &[Value]) -> Result<Vec<Argument>> {
+    pub(super) fn typed_arguments(&self, call: &Call, values: &[Value]) -> Result<Vec<Argument>> {
         self.require_types()?;
         if call.argument_names.windows(2).any(|pair| pair[0].is_some() && pair[1].is_none()) {
             return fail(code::SYNTAX_ERROR, "positional argument cannot follow named argument");
@@ -365,7 +365,7 @@ impl Resolver<'_> {
 }
 
 /// Refuses the clauses that only an aggregate may have.
-fn check_not_aggregate(name: &str, call: &Call) -> Result<()> {
+pub(super) fn check_not_aggregate(name: &str, call: &Call) -> Result<()> {
     let clauses = [
         (call.syntax == CallSyntax::Star, "*"),
         (call.is_distinct, "DISTINCT"),

@@ -1,6 +1,7 @@
 //! Expressions.
 
 use serde::{Deserialize, Serialize};
+use sql_types::sql_json::Construct;
 use sql_types::{Collation, Type};
 
 use super::constant::Constant;
@@ -162,6 +163,9 @@ pub enum NodeKind {
     /// The operands are the container and then each subscript or bound that is present.
     #[serde(rename = "subscripts")]
     Subscripts(Vec<Subscript>),
+    /// An SQL/JSON construct other than an aggregate. Needs cluster version 6.
+    #[serde(rename = "sql_json")]
+    SqlJson(Box<Construct>),
 }
 
 /// The word after `IS [NOT]`.

@@ -15,6 +15,7 @@ impl Tree {
         };
 
         self.nodes.iter().any(|node| matches!(&node.kind, NodeKind::SystemColumn(_, name) if name == "xmax"))
+            || self.nodes.iter().any(|node| matches!(node.kind, NodeKind::SqlJson(_)))
             || self.queries.iter().any(|query| is_new_query(&query.body))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }

@@ -97,9 +97,50 @@ fn node(golden: &mut Golden) -> Node {
         Row,
         Field(FIELD),
         Subscripts(vec![Subscript::Index]),
+        SqlJson(Box::new(sql_json(golden))),
     };
     golden.json_variants(kinds);
     golden.json("Node", Node { kind: NodeKind::Not, args: vec![NODE], ty: PgType::Bool.into() })
+}
+
+fn sql_json(golden: &mut Golden) -> sql_types::sql_json::Construct {
+    use sql_types::sql_json::*;
+
+    golden.json_variants(variants! { Shape: Value, Scalar, Array, Object });
+    golden.json_variants(variants! { PathFunction: Exists, Value, Query });
+    golden.json_variants(variants! { Wrapper: Without, Conditional, Unconditional });
+    golden
+        .json_variants(variants! { Behavior: Error, Null, True, False, Unknown, EmptyArray, EmptyObject, Default(1) });
+
+    let operand = golden.json("Operand", Operand { index: 1, is_json: true, has_encoding: true });
+    let output = Output {
+        returning: Some(operand),
+        wrapper: Some(Wrapper::Without),
+        omits_quotes: Some(true),
+        on_empty: Some(Behavior::Null),
+        on_error: Some(Behavior::Error),
+    };
+    golden.json("Output", output);
+    let column =
+        golden.json("Column", Column { name: "a".into(), source: Some((PathFunction::Value, "$".into())), output });
+    let inner = Level { path: "$".into(), name: Some("p".into()), columns: vec![column], nested: Vec::new() };
+    golden.json("Level", Level { nested: vec![inner.clone()], ..inner.clone() });
+
+    golden.json_variants(variants! { Form:
+        Is(Shape::Value),
+        Parse,
+        Scalar,
+        Serialize,
+        Object,
+        Array,
+        ObjectAggregate,
+        ArrayAggregate,
+        ArrayOfQuery,
+        Path(PathFunction::Value),
+        Table(inner),
+    });
+    let passing = vec![("x".into(), operand)];
+    golden.json("Construct", Construct { passing, has_unique_keys: true, output, ..Construct::new(Form::Array, 1) })
 }
 
 fn call(golden: &mut Golden) -> Call {

@@ -126,3 +126,10 @@ fn convert(value: Datum, to: PgType, zone: Option<&TypeSettings>) -> Result<Datu
     // Without a session's zone, the result must not depend on it.
     cast(value, from, to, -1, CastContext::Explicit, zone.unwrap_or(&TypeSettings::default()))
 }
+
+impl Item<'_> {
+    /// Its date or time, with the type.
+    pub fn typed_datetime(&self) -> Option<(&Datum, PgType)> {
+        self.as_datetime().map(|value| (value, type_of(value)))
+    }
+}

@@ -30,6 +30,8 @@ pub struct Evaluator<'a> {
     pub root: JsonbRef<'a>,
     /// None where there is no way to give any, and each is null.
     pub variables: Option<JsonbRef<'a>>,
+    /// The variables of a PASSING clause, which may be dates or times.
+    pub passed: &'a [(&'a str, Item<'a>)],
     pub is_lax: bool,
     pub letters: Letters,
     /// The session's settings, if its time zone may be used.
@@ -79,6 +81,9 @@ impl<'a> Evaluator<'a> {
             Expression::Root => Item::Part(self.root),
             Expression::Current => place.current.clone(),
             Expression::Last => Item::number(&place.last.into()),
+            Expression::Variable(name) if let Some((_, item)) = self.passed.iter().find(|(own, _)| own == name) => {
+                item.clone()
+            }
             Expression::Variable(name) => match self.variables.map(|variables| variables.member(name)) {
                 Some(Some(value)) => Item::Part(value),
                 Some(None) => {

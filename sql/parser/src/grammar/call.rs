@@ -18,6 +18,11 @@ impl Grammar<'_, '_> {
     /// they were the modifiers of its type.
     pub(super) fn call(&mut self, name: ObjectName) -> Result<Expr> {
         let arguments = self.parenthesized(Self::arguments)?;
+        self.call_with(name, arguments)
+    }
+
+    /// The same, after the arguments.
+    pub(super) fn call_with(&mut self, name: ObjectName, arguments: FunctionArgumentList) -> Result<Expr> {
         if self.at(STRING) && !arguments.args.is_empty() {
             return self.string_of_type(named_type(name, arguments.args.iter().map(ToString::to_string).collect()));
         }
@@ -40,7 +45,7 @@ impl Grammar<'_, '_> {
     }
 
     /// Nothing, `*`, or `[ALL | DISTINCT] argument, … [ORDER BY …]`.
-    fn arguments(&mut self) -> Result<FunctionArgumentList> {
+    pub(super) fn arguments(&mut self) -> Result<FunctionArgumentList> {
         let mut list = argument_list(Vec::new());
         if self.take("*") {
             list.args.push(FunctionArg::Unnamed(FunctionArgExpr::Wildcard));
@@ -282,6 +287,6 @@ pub fn positional(value: Expr) -> FunctionArg {
     })
 }
 
-fn argument_list(args: Vec<FunctionArg>) -> FunctionArgumentList {
+pub(super) fn argument_list(args: Vec<FunctionArg>) -> FunctionArgumentList {
     FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }
 }

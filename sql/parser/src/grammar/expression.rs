@@ -244,10 +244,14 @@ impl Grammar<'_, '_> {
             }
             ("document", _) => return Err(SqlError::unsupported("IS DOCUMENT")),
             _ if place == Place::Restricted => return self.unexpected(),
-            ("normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => {
-                let form = (!self.at("normalized")).then(|| self.normal_form()).transpose()?;
-                self.expect("normalized")?;
-                let test = super::call::call_of("is_normalized".into(), [*left].into_iter().chain(form).collect());
+            ("json" | "normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => {
+                let test = if self.at("json") {
+                    self.json_test(*left)?
+                } else {
+                    let form = (!self.at("normalized")).then(|| self.normal_form()).transpose()?;
+                    self.expect("normalized")?;
+                    super::call::call_of("is_normalized".into(), [*left].into_iter().chain(form).collect())
+                };
                 return Ok(if negated {
                     Expr::Nested(Box::new(Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) }))
                 } else {

@@ -3,9 +3,9 @@
 use sql_context::names::Category;
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
-    CastKind, ColumnDef, DataType, Expr, FunctionArg, Ident, Join, JoinConstraint, JoinOperator, ObjectName,
-    TableAlias, TableAliasColumnDef, TableFactor, TableSample, TableSampleKind, TableSampleMethod, TableSampleModifier,
-    TableSampleQuantity, TableWithJoins,
+    CastKind, ColumnDef, DataType, Expr, Function, FunctionArg, FunctionArguments, Ident, Join, JoinConstraint,
+    JoinOperator, ObjectName, TableAlias, TableAliasColumnDef, TableFactor, TableSample, TableSampleKind,
+    TableSampleMethod, TableSampleModifier, TableSampleQuantity, TableWithJoins,
 };
 
 use super::call::positional;
@@ -87,6 +87,25 @@ impl Grammar<'_, '_> {
                 if self.at("(") { self.tuple(Self::listed_function)? } else { vec![self.nested(Self::operand)?] };
             let calls = calls.into_iter().map(positional).collect();
             return self.function_source(lateral, vec![Ident::new(ROWS_FROM)].into(), calls);
+        }
+        if self.at("json_table (") {
+            let (name, args) = self.nested(Self::json_table)?;
+            return self.function_source(lateral, name, args);
+        }
+        if self.at_json_call() {
+            return match self.nested(Self::json_call)? {
+                Expr::Function(Function {
+                    name,
+                    args: FunctionArguments::List(list),
+                    filter: None,
+                    over: None,
+                    within_group,
+                    ..
+                }) if within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none() => {
+                    self.function_source(lateral, name, list.args)
+                }
+                _ => Err(SqlError::unsupported("an aggregate or JSON_ARRAY of a query as a function in FROM")),
+            };
         }
         let is_only = self.at("only");
         let category = self.category();

@@ -39,6 +39,7 @@ impl Grammar<'_, '_> {
             }
             ("default", _) => self.label().map(Expr::Identifier),
             _ if self.at_special_call() => self.special_call(),
+            _ if self.at_json_call() => self.json_call(),
             _ if self.at_typed_literal() => self.typed_literal(),
             _ => self.named_operand(),
         }

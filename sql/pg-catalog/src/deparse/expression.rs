@@ -135,6 +135,12 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
         NodeKind::Array if args.is_empty() => format!("ARRAY[]::{}", scope.type_name(&node.ty)),
         NodeKind::Array => format!("ARRAY[{}]", list(scope, args)),
         NodeKind::Row => format!("ROW({})", comma_separated(args.iter().map(|id| list_entry(scope, *id)))),
+        NodeKind::SqlJson(construct) => super::sql_json::construct(
+            scope,
+            node,
+            construct,
+            &Vec::from_iter(args.iter().map(|id| uncast(scope, *id))),
+        ),
         NodeKind::Field(reference) => field(scope, args[0], reference),
         NodeKind::Subscripts(brackets) => subscripts(scope, args, brackets),
     }

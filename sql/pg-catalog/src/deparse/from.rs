@@ -130,7 +130,7 @@ fn defined_functions(scope: Scope<'_>, id: RangeId) -> Option<String> {
 fn functions(scope: Scope<'_>, calls: &[NodeId]) -> String {
     // FROM takes only what looks like a call.
     let function = |id: &NodeId| match &scope.tree[*id].kind {
-        NodeKind::Call(_)
+        NodeKind::Call(_) | NodeKind::SqlJson(_)
             if let text = expression(scope, *id)
                 && !text.starts_with('(') =>
         {

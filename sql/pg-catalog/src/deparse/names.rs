@@ -286,6 +286,7 @@ pub(super) fn default_name<'a>(tree: &'a Tree, catalog: &'a Catalog, range: &'a 
                 Callee::Constructor(id) => catalog.type_by_id(*id).map_or(MISSING, |ty| &ty.name),
                 Callee::Routine(id) => catalog.routine(*id).map_or(MISSING, |routine| &routine.name),
             },
+            NodeKind::SqlJson(construct) => construct.form.name(),
             _ => range.columns.first()?,
         },
         RangeKind::Owner | RangeKind::Join(_) | RangeKind::AliasedJoin { .. } => return None,

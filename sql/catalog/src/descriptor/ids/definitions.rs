@@ -85,6 +85,7 @@ impl VisitIds for NodeKind {
             | NodeKind::Case { has_operand: _, has_else: _ }
             | NodeKind::Array
             | NodeKind::Row
+            | NodeKind::SqlJson(_)
             | NodeKind::Subscripts(_) => {}
         }
     }

@@ -184,6 +184,7 @@ impl TableBuilder<'_> {
                     Some(&self.context.catalog.routine(*id).filter(|routine| routine.operator.is_none())?.name)
                 }
             },
+            NodeKind::SqlJson(construct) => Some(construct.form.name()).filter(|name| name.starts_with("json")),
             _ => None,
         }
     }
