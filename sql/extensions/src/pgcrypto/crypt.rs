@@ -59,13 +59,14 @@ pub(super) fn crypt(_: &Call<'_>, a: &[Datum]) -> Result {
 
 /// `gen_salt`. Zero rounds stand for the default.
 pub(super) fn new_salt(_: &Call<'_>, a: &[Datum]) -> Result {
+    let refused = |reason: &str| invalid(["gen_salt", reason].join(": "));
     let random = secret_bytes(16)?;
     let digits =
         |count: usize| String::from_iter(random[..count].iter().map(|byte| char::from(DIGITS[usize::from(byte % 64)])));
     let rounds = |default: i64, allowed: std::ops::RangeInclusive<i64>, must_be_odd: bool| {
         let rounds = a.get(1).map(integer).filter(|rounds| *rounds != 0).unwrap_or(default);
         let is_allowed = allowed.contains(&rounds) && !(must_be_odd && rounds % 2 == 0);
-        is_allowed.then_some(rounds).ok_or_else(|| invalid("gen_salt: Incorrect number of rounds"))
+        is_allowed.then_some(rounds).ok_or_else(|| refused("Incorrect number of rounds"))
     };
 
     Ok(Datum::Text(match &*text(&a[0]).to_ascii_lowercase() {
@@ -75,7 +76,7 @@ pub(super) fn new_salt(_: &Call<'_>, a: &[Datum]) -> Result {
         "bf" => format!("$2a${:02}${}", rounds(6, 4..=31, false)?, BCRYPT_BASE64.encode(&random)),
         "sha256crypt" => format!("$5$rounds={}${}", rounds(SHA_DEFAULT_ROUNDS, SHA_ROUNDS, false)?, digits(16)),
         "sha512crypt" => format!("$6$rounds={}${}", rounds(SHA_DEFAULT_ROUNDS, SHA_ROUNDS, false)?, digits(16)),
-        _ => return Err(invalid("gen_salt: Unknown salt algorithm")),
+        _ => return Err(refused("Unknown salt algorithm")),
     }))
 }
 
