@@ -31,6 +31,7 @@ pub mod code {
     pub const SEQUENCE_LIMIT_EXCEEDED: &str = "2200H";
     pub const INVALID_TABLESAMPLE_ARGUMENT: &str = "2202H";
     pub const NOT_NULL_VIOLATION: &str = "23502";
+    pub const RESTRICT_VIOLATION: &str = "23001";
     pub const FOREIGN_KEY_VIOLATION: &str = "23503";
     pub const EXCLUSION_VIOLATION: &str = "23P01";
     pub const INVALID_FOREIGN_KEY: &str = "42830";

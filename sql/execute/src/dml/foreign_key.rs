@@ -24,7 +24,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_bind::dml::ForeignKeyQueries;
 use sql_catalog::{Catalog, Command, ForeignKeyDescriptor, IndexDescriptor, KeySide, ReferentialAction, Table};
-use sql_context::Row;
+use sql_context::{PostgresVersion, Row};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_storage::{KeyColumn, encode_key};
@@ -242,6 +242,13 @@ impl<'c> ForeignKey<'c> {
             return self.error(self.on_writing()).detail(format!("{key} is not present in table \"{referenced}\"."));
         }
         let key = shown(self.referenced, &self.referenced_positions);
+        if why == Check::Restriction && context.session.settings.postgres_version() >= PostgresVersion::V18 {
+            let message = format!(
+                "update or delete on table \"{referenced}\" violates RESTRICT setting of foreign key constraint \"{name}\" on table \"{table}\""
+            );
+            let error = self.error_with(code::RESTRICT_VIOLATION, message);
+            return error.detail(format!("{key} is referenced from table \"{table}\"."));
+        }
         self.error(format!(
             "update or delete on table \"{referenced}\" violates foreign key constraint \"{name}\" on table \"{table}\""
         ))
@@ -272,7 +279,11 @@ impl<'c> ForeignKey<'c> {
     }
 
     fn error(&self, message: String) -> SqlError {
-        let error = SqlError::new(code::FOREIGN_KEY_VIOLATION, message);
+        self.error_with(code::FOREIGN_KEY_VIOLATION, message)
+    }
+
+    fn error_with(&self, code: &'static str, message: String) -> SqlError {
+        let error = SqlError::new(code, message);
         let error = error.table_in(self.table.schema_id, &self.table.name).constraint(&self.descriptor.name);
         if self.table.is_provisional(self.descriptor.id) { error.of_unfinished_change(self.table.id) } else { error }
     }

@@ -242,7 +242,7 @@ async fn apply_to_table(
             add_index(ddl, statement, &table, definition).await?
         }
         TableChange::Identity(column, change) => {
-            alter_identity(ddl, statement, &table, &normalize(column), change).await?
+            alter_identity(ddl, statement, &table, &normalize(column), change, only).await?
         }
         TableChange::Triggers(words, which) => set_firing(ddl, &table, words, which).await?,
         TableChange::RowSecurity(is_on) => {

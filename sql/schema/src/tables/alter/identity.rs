@@ -11,7 +11,7 @@ use crate::context::Ddl;
 use crate::objects::dependents::drop_descriptors;
 use crate::tables::build::table_builder;
 use crate::tables::inheritance::invalid_table;
-use crate::tables::not_null::incompatible_not_valid;
+use crate::tables::not_null::{follows_version_18, incompatible_not_valid};
 use crate::tables::sequence::{altered, identity_of};
 
 pub(super) async fn alter_identity(
@@ -20,6 +20,7 @@ pub(super) async fn alter_identity(
     table: &Arc<Table>,
     name: &str,
     change: &IdentityChange,
+    only: bool,
 ) -> Result<Arc<Table>, SqlError> {
     let (position, context) = (find_column(table, name)?, ddl.context());
     let (column, mut builder) = (&table.columns[position], table_builder(ddl, table, statement));
@@ -27,6 +28,14 @@ pub(super) async fn alter_identity(
     let refusal = |what: &str| Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, words(what)));
     if context.catalog.has_inherited_identity(table, column) {
         return Err(invalid_table("cannot change identity column of a partition"));
+    }
+    if follows_version_18(&ddl.view()) {
+        if matches!(change, IdentityChange::Add(..)) && context.catalog.partition_parent(table).is_some() {
+            return Err(invalid_table("cannot add identity to a column of a partition"));
+        }
+        if only && table.is_partitioned() {
+            return Err(invalid_table("cannot change identity column of only the partitioned table"));
+        }
     }
 
     match (change, column.identity.and(column.sequence_id).and_then(|id| context.catalog.sequence(id))) {
