@@ -33,8 +33,11 @@ pub(crate) async fn create_index(
             .hint("Create it ON ONLY the table, then create and attach an index for each partition."));
     }
     // All operator classes are built in, so their names suffice.
-    if let Err(error) = check_class_schemas(&create.columns, &ddl.context()) {
-        ddl.activity.warn(error.hint("The schema of the operator class is ignored."));
+    match check_class_schemas(&create.columns, &ddl.context()) {
+        Err(error) if error.code != code::INSUFFICIENT_PRIVILEGE => {
+            ddl.activity.warn(error.hint("The schema of the operator class is ignored."));
+        }
+        checked => checked?,
     }
 
     let name = create.name.as_ref().map(sql_bind::normalize);
