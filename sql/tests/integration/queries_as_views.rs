@@ -4,7 +4,7 @@ use sql::{Session, SqlSettings};
 
 use crate::support::{in_runtime, nodes, run, session};
 
-/// Corpus files whose queries have no side effects and run outside transaction blocks.
+/// Corpus files whose tables can be renamed, and whose queries have no side effects and run outside transaction blocks.
 const FILES: [&str; 6] = [
     include_str!("../corpus/grouping-sets.slt"),
     include_str!("../corpus/json_column_definitions.slt"),
@@ -23,17 +23,86 @@ const RENAMES: &str = "
     SELECT format('ALTER TABLE %s RENAME TO renamed_%s', oid::regclass, oid)
     FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r'";
 
+/// The queries that a view cannot hold, by the start of the error. They read a sequence.
+const REFUSALS: [&str; 1] = ["a view of a sequence"];
+
 #[test]
-fn corpus_queries() {
+fn all_corpus_queries() {
+    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/corpus")).unwrap();
+    let paths =
+        corpus.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|end| end == "slt"));
+
+    let (mut compared, mut faults) = (0, Vec::new());
+    for path in paths {
+        let file = std::fs::read_to_string(&path).unwrap();
+        in_runtime(async {
+            let nodes = nodes(1, 1, SqlSettings::default()).await;
+            let session = &mut session(&nodes[0]).await;
+
+            for (header, sql) in records(&file).filter(|(_, sql)| first_word(sql) != "copy") {
+                if is_query(header, &sql) && !header.contains("error") && !sql.contains("current_query") {
+                    match compare_with_view(session, &sql).await {
+                        Some(Ok(())) => compared += 1,
+                        Some(Err(fault)) => faults.push(format!("{}: {sql}: {fault}", path.display())),
+                        None => {}
+                    }
+                }
+                // The corpus test checks the outcome.
+                let _ = run(session, &sql).await;
+            }
+        });
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    assert!(compared > 3000, "only {compared} queries were compared");
+}
+
+/// Compares a query with a view of it. `None` if it cannot be a subquery, is volatile, or the session may not create a view.
+async fn compare_with_view(session: &mut Session, query: &str) -> Option<Result<(), String>> {
+    let is_in_block = match run(session, "SAVEPOINT as_view").await {
+        Ok(_) => true,
+        Err(_) => run(session, "BEGIN").await.map(|_| false).ok()?,
+    };
+
+    let query =
+        format!("SELECT ROW(q.*)::text COLLATE \"C\" AS r FROM ({}\n) q ORDER BY 1", query.trim_end_matches(';'));
+    let outcome = async {
+        run(session, &query).await.ok()?;
+        match run(session, &format!("CREATE TEMP VIEW as_view AS {query}")).await {
+            Err(error) if error.code == sql_error::code::READ_ONLY_SQL_TRANSACTION => return None,
+            Err(error) if REFUSALS.iter().any(|start| error.message.contains(start)) => return None,
+            Err(error) => return Some(Err(error.to_string())),
+            Ok(_) => {}
+        }
+
+        let before = run(session, &query).await.ok()?;
+        let of_view = run(session, "TABLE as_view").await;
+        let is_stable = of_view.is_err() || run(session, &query).await.ok()? == before;
+        is_stable.then(|| if of_view.as_ref().ok() == Some(&before) { Ok(()) } else { Err(format!("{of_view:?}")) })
+    };
+    let outcome = outcome.await;
+
+    rows(session, if is_in_block { "ROLLBACK TO as_view; RELEASE as_view" } else { "ROLLBACK" }).await;
+    outcome
+}
+
+fn first_word(sql: &str) -> String {
+    sql.split_whitespace().next().unwrap_or_default().to_lowercase()
+}
+
+fn is_query(header: &str, sql: &str) -> bool {
+    header.starts_with("query") && matches!(&*first_word(sql), "select" | "with" | "values")
+}
+
+#[test]
+fn corpus_queries_after_renames() {
     for file in FILES {
         in_runtime(async {
             let nodes = nodes(1, 1, SqlSettings::default()).await;
             let session = &mut session(&nodes[0]).await;
 
             let mut queries = Vec::new();
-            for (header, sql) in records(file) {
-                let first_word = sql.split_whitespace().next().unwrap_or_default().to_lowercase();
-                if header.starts_with("query") && matches!(&*first_word, "select" | "with" | "values") {
+            for (header, sql) in records(file).filter(|(header, _)| !header.contains("error")) {
+                if is_query(header, &sql) {
                     queries.push(sql);
                 } else {
                     compare(session, &std::mem::take(&mut queries)).await;
@@ -65,13 +134,17 @@ fn long_and_deep_queries() {
     });
 }
 
-/// The header and the SQL of each record that succeeds.
+/// The header and the SQL of each record that is not for PostgreSQL alone.
 fn records(file: &str) -> impl Iterator<Item = (&str, String)> {
     file.split("\n\n").filter_map(|record| {
-        let mut lines = record.lines().skip_while(|line| line.is_empty() || line.starts_with('#'));
+        let mut lines = record.lines().skip_while(|line| {
+            line.is_empty()
+                || line.starts_with('#')
+                || matches!(*line, "onlyif meridian" | "skipif postgresql" | "skipif postgres")
+        });
         let header = lines.next().filter(|header| header.starts_with("query") || header.starts_with("statement"))?;
         let sql = Vec::from_iter(lines.take_while(|line| *line != "----")).join("\n");
-        (!header.contains("error")).then_some((header, sql))
+        Some((header, sql))
     })
 }
 
