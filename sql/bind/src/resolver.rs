@@ -29,6 +29,7 @@ mod precedence;
 mod qualifier;
 mod query;
 mod relation;
+mod returning;
 mod scope;
 mod select;
 mod sql_json;

@@ -6,11 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlparser::ast::{Expr, Ident, Select};
+use sqlparser::ast::{Expr, Ident, Select, WithFill};
 use sqlparser::tokenizer::Location;
 
 /// The custom operator of `x BETWEEN SYMMETRIC a AND b`. Its right operand is `a AND b`.
 pub const BETWEEN_SYMMETRIC: &str = "BETWEEN SYMMETRIC";
+
+/// Marks a sort key with `USING ~<~` or `USING ~>~`, in place of a clause that PostgreSQL does not have.
+pub const BYTEWISE: WithFill = WithFill { from: None, to: None, step: None };
 
 /// The name, without quotes, of the table function `ROWS FROM (f(…), …)`. Its arguments are the calls.
 pub const ROWS_FROM: &str = "ROWS FROM";

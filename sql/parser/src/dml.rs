@@ -59,7 +59,15 @@ pub struct Write {
     pub is_only: bool,
     pub alias: Option<Ident>,
     pub command: Command,
-    pub returning: Option<Vec<SelectItem>>,
+    pub returning: Option<Returning>,
+}
+
+/// `RETURNING [WITH ({OLD | NEW} AS alias, …)] item, …`.
+#[derive(Clone, Debug, Default)]
+pub struct Returning {
+    pub old: Option<Ident>,
+    pub new: Option<Ident>,
+    pub items: Vec<SelectItem>,
 }
 
 /// The clauses between a statement's table and its RETURNING.
@@ -142,10 +150,12 @@ pub struct Merge {
     pub clauses: Vec<MergeClause>,
 }
 
-/// `WHEN [NOT] MATCHED [AND condition] THEN action`.
+/// `WHEN [NOT] MATCHED [BY {SOURCE | TARGET}] [AND condition] THEN action`.
 #[derive(Clone, Debug)]
 pub struct MergeClause {
-    pub is_matched: bool,
+    /// The clause is for rows that the target has: MATCHED, or NOT MATCHED BY SOURCE.
+    pub has_target: bool,
+    pub has_source: bool,
     pub condition: Option<Expr>,
     pub action: MergeAction,
 }
@@ -180,6 +190,7 @@ impl WithItem {
 visit_fields!(Dml: with, body);
 visit_fields!(With: items);
 visit_fields!(Write: command, returning);
+visit_fields!(Returning: items);
 visit_fields!(Insert: columns, source, on_conflict);
 visit_fields!(InsertColumns: targets);
 visit_fields!(TargetColumn: subscripts);

@@ -52,7 +52,7 @@ mod types;
 mod user_types;
 mod view;
 
-pub use query::select_from;
+pub use query::{select_from, select_value};
 
 /// The grammar's conventions for what sqlparser's nodes cannot express, and a constructor for casts.
 pub mod syntax {

@@ -69,7 +69,7 @@ mod visit;
 pub use access_statement::{
     AccessStatement, GrantClauses, GrantObjects, MembershipOptions, NamedPrivilege, PolicyClauses, RoleOption,
 };
-pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
+pub use annotations::{Annotations, BETWEEN_SYMMETRIC, BYTEWISE, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal};
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
 pub use call_sites::{CallSite, call_sites};
 pub use connection_statement::{ConnectionAction, ConnectionStatement};
@@ -77,7 +77,7 @@ pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};
 pub use event_trigger_statement::{EventTriggerStatement, may_fire_event_triggers};
 pub use fingerprint::without_constants;
-pub use grammar::{select_from, syntax};
+pub use grammar::{select_from, select_value, syntax};
 pub use job_statement::{JobAction, JobStatement};
 pub use levels::check_kept;
 pub use lexer::TokenCount;

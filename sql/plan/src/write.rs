@@ -47,7 +47,7 @@ impl QueryPlan {
         let action = Action::Insert { new_rows: NewRowsPlan::new(new_rows), conflict: None };
 
         let ctes = input.ctes.clone();
-        let mutation = Mutation { table, input, action, is_row_by_row: false, returns_rows: false };
+        let mutation = Mutation { table, input, action, is_row_by_row: false, returns_rows: false, returned_width: 0 };
         Ok(Arc::new(QueryPlan { ctes, ..with_returning(mutation, None) }))
     }
 }
@@ -74,7 +74,9 @@ fn plan_write(BoundWrite { table, mut source, action, returning }: BoundWrite, c
 
     let action = plan_action(action, &input, values);
     let input = Arc::new(input);
-    with_returning(Mutation { table, input, action, is_row_by_row, returns_rows: returning.is_some() }, returning)
+    let (returns_rows, returned_width) =
+        (returning.is_some(), returning.as_ref().map_or(0, |values| values.inputs.len()));
+    with_returning(Mutation { table, input, action, is_row_by_row, returns_rows, returned_width }, returning)
 }
 
 /// `values` are the assigned values, if they were taken out of the input.

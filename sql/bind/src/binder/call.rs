@@ -1,5 +1,7 @@
 //! Lowers calls of functions and procedures.
 
+use crate::expressions::collation::bytewise;
+use crate::names::MERGE_ACTION;
 use sql_catalog::definition::{self as def, Call, CallSyntax, Callee, NodeId, NodeKind, Tree};
 use sql_error::{SqlError, code};
 use sql_functions::no_function;
@@ -49,6 +51,12 @@ impl Binder<'_> {
     /// A call that is neither an aggregate nor a window function.
     pub(super) fn plain_call(&mut self, tree: &Tree, node: &def::Node, call: &Call) -> Result<Expr> {
         match (&call.callee, call.syntax, &node.args[..]) {
+            (Callee::BuiltIn(name), _, [])
+                if name == MERGE_ACTION
+                    && let Some(action) = self.merge_action() =>
+            {
+                return Ok(action);
+            }
             (Callee::BuiltIn(name), _, [_, ..]) if name == "coalesce" && call.argument_names.is_empty() => {
                 return self.coalesce(tree, &node.args);
             }
@@ -95,7 +103,11 @@ impl Binder<'_> {
     }
 
     pub(super) fn sort_values(&mut self, tree: &Tree, keys: &[def::SortKey<NodeId>]) -> Result<Vec<Expr>> {
-        keys.iter().map(|key| self.expression(tree, key.key)).collect()
+        let lower = |key: &def::SortKey<NodeId>| match self.expression(tree, key.key)? {
+            value if key.is_bytewise => bytewise(value, key.is_descending),
+            value => Ok(value),
+        };
+        keys.iter().map(lower).collect()
     }
 
     /// Replaces a call that returns a set by the column of its values.

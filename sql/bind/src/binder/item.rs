@@ -48,11 +48,18 @@ pub(super) struct Item {
     pub range: Option<RangeId>,
     /// The numbers by which the tree refers to `columns`.
     pub column_ids: Vec<u32>,
+    /// The same for `hidden`, if those are not plain columns.
+    pub hidden_ids: Vec<u32>,
 }
 
 impl Item {
     fn column(&self, id: u32) -> Option<&Expr> {
-        self.columns.iter().zip(&self.column_ids).find(|(_, own)| **own == id).map(|(column, _)| &column.expr)
+        self.columns
+            .iter()
+            .zip(&self.column_ids)
+            .chain(self.hidden.iter().zip(&self.hidden_ids))
+            .find(|(_, own)| **own == id)
+            .map(|(column, _)| &column.expr)
     }
 }
 
@@ -102,7 +109,7 @@ impl Binder<'_> {
         })
     }
 
-    fn table_column_id(&self, value: &Expr) -> Option<u32> {
+    pub(super) fn table_column_id(&self, value: &Expr) -> Option<u32> {
         let (table, position) = self.exprs.columns[value.as_column()?].origin.as_ref()?;
         Some(table.columns[*position].id)
     }

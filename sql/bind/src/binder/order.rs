@@ -1,5 +1,6 @@
 //! What comes last in a query: DISTINCT, ORDER BY, LIMIT. Outputs that none of these needs are computed for the rows that are left.
 
+use crate::expressions::collation::bytewise;
 use sql_catalog::definition::{self as def, Body, Key, NodeId, Tree};
 use sql_error::code;
 use sql_types::{Datum, PgType, Type};
@@ -23,6 +24,8 @@ pub(super) struct Computed(Vec<(ColumnId, Expr)>);
 pub(super) struct Ordering {
     /// The keys have no columns yet.
     keys: Vec<(Expr, SortKey)>,
+    /// The positions of the keys that compare bytes.
+    bytewise: Vec<usize>,
     is_distinct: bool,
     distinct_on: Vec<Expr>,
     /// For each of the keys and then of those, the output that it is, if any.
@@ -118,6 +121,7 @@ impl Binder<'_> {
 
         let mut ordering = Ordering::default();
         for key in &query.order_by {
+            ordering.bytewise.extend(key.is_bytewise.then_some(ordering.keys.len()));
             ordering.keys.push((lower(key.key)?, sort_key(0, key)));
         }
         if let Body::Select(select) = &query.body {
@@ -147,6 +151,16 @@ impl Binder<'_> {
     /// Replaces the keys that need it by sort keys. An output that DISTINCT compares, or that must not be computed a second
     /// time for its key, is paired with that key. Returns the positions and former types of those outputs.
     fn collate_ordering(&self, ordering: &mut Ordering, outputs: &mut [Output]) -> Result<Vec<(usize, Type)>> {
+        for place in &ordering.bytewise {
+            let (value, key) = &mut ordering.keys[*place];
+            let written = std::mem::replace(value, bytewise(value.clone(), key.descending)?);
+            ordering
+                .distinct_on
+                .iter_mut()
+                .filter(|own| is_same_key(own, &written))
+                .for_each(|own| own.clone_from(value));
+        }
+
         let mut wrapped = Vec::new();
         for (place, Output { expr, .. }) in outputs.iter_mut().enumerate() {
             let is_shared = ordering.is_distinct || expr.traits != Traits::default();

@@ -27,6 +27,8 @@ pub(super) struct Scope {
     pub locks: Locks,
     /// The column for `xmax`, once RETURNING has named it.
     pub xmax: Option<ColumnId>,
+    /// The value of `merge_action()`, within the RETURNING list of a MERGE.
+    pub merge_action: Option<Expr>,
 }
 
 impl Binder<'_> {

@@ -8,14 +8,6 @@ use crate::errors::Result;
 use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Comparison, Effect, Expr, Op, TransactionFunction};
 
-/// How RETURNING computes `xmax`: 0 for an inserted row, and the transaction's ID for one that ON CONFLICT has updated.
-pub(crate) struct Xmax {
-    pub column: ColumnId,
-    /// The input that tells the two apart.
-    pub is_updated: ColumnId,
-    pub value: Expr,
-}
-
 impl Binder<'_> {
     pub(super) fn xmax(&mut self) -> Result<Expr> {
         if self.exprs.clause() != Clause::Row("RETURNING") {
@@ -27,21 +19,24 @@ impl Binder<'_> {
         Ok(self.column(column))
     }
 
-    /// The computation of `xmax`, if the RETURNING list `outputs` uses it.
-    pub(crate) fn take_xmax(&mut self, outputs: &[Expr], is_available: bool) -> Result<Option<Xmax>> {
+    /// The column of `xmax` and its value, if the RETURNING list `outputs` uses it: 0 for an inserted row, and the
+    /// transaction's ID for one that ON CONFLICT has updated. `is_updated` tells the two apart, if it is available.
+    pub(crate) fn take_xmax(&mut self, outputs: &[Expr], is_updated: Option<Expr>) -> Result<Option<(ColumnId, Expr)>> {
         let Some(column) = self.scope().xmax.take() else { return Ok(None) };
-        if !is_available {
-            return Err(unavailable());
-        }
+        let is_updated = is_updated.ok_or_else(unavailable)?;
 
         // Assigning a transaction ID costs a round trip, which a comparison with zero does not need.
         let id = match outputs.iter().all(|output| only_compares_with_zero(output, column)) {
             true => Expr::constant(Datum::Oid(u32::MAX), PgType::Xid),
             false => Expr::new(Op::Effect(Effect::Transaction(TransactionFunction::Id)), Vec::new(), PgType::Xid),
         };
-        let is_updated = self.new_column(PgType::Bool);
-        let arms = vec![self.column(is_updated), id, Expr::constant(Datum::Oid(0), PgType::Xid)];
-        Ok(Some(Xmax { column, is_updated, value: Expr::new(Op::Case, arms, PgType::Xid) }))
+        let arms = vec![is_updated, id, Expr::constant(Datum::Oid(0), PgType::Xid)];
+        Ok(Some((column, Expr::new(Op::Case, arms, PgType::Xid))))
+    }
+
+    /// Whether the RETURNING list has named `xmax`.
+    pub(crate) fn has_xmax(&mut self) -> bool {
+        self.scope().xmax.is_some()
     }
 }
 

@@ -45,7 +45,7 @@ pub enum BoundAction {
         conflict: Option<BoundConflict>,
     },
     /// UPDATE or DELETE. The source produces the row's [identifying columns](BoundChange::identifying_positions), the
-    /// assigned values, and the columns of other tables that RETURNING uses.
+    /// assigned values, and the other inputs of RETURNING.
     Change {
         /// The assignments and the rules.
         change: Box<BoundChange>,
@@ -55,7 +55,8 @@ pub enum BoundAction {
         only_table: Option<Vec<ColumnId>>,
     },
     /// MERGE. The source produces the index of the row's action, the target's primary key, and the values of all
-    /// actions, which are NULL except for the chosen one. Each action comes with the range of its values.
+    /// actions, which are NULL except for the chosen one. Each action comes with the range of its values. The other
+    /// inputs of RETURNING come last.
     Merge(Vec<(MergeAction, Range<usize>)>),
 }
 
@@ -99,7 +100,7 @@ pub struct BoundConflict {
 pub struct BoundConflictUpdate {
     /// The WHERE clause.
     pub conditions: RowExprs,
-    /// The values of the SET clause.
+    /// The values of the SET clause, and the other inputs of RETURNING.
     pub values: RowExprs,
     /// The assignments and the rules.
     pub change: BoundChange,
@@ -122,12 +123,24 @@ pub struct CurrentOf {
 pub struct BoundReturning {
     /// The description for the client.
     pub columns: Arc<[Column]>,
-    /// Their input is the table's row followed by the columns of other tables.
+    /// Their input is the table's row followed by `others`, which are NULL where the action supplies none.
     pub values: RowExprs,
     /// The description for a query that reads the rows.
     pub(super) fields: Vec<Field>,
-    /// The columns of other tables.
-    pub(super) others: Vec<ColumnId>,
+    pub(super) others: Vec<Other>,
     /// All columns that the clause reads.
     pub(super) used: Columns,
+    /// Whether it reads columns of the old row.
+    pub(super) reads_old_row: bool,
+}
+
+/// An input of RETURNING that is no part of the written row.
+#[derive(Clone, Copy)]
+pub(super) enum Other {
+    /// A column of another table.
+    Column(ColumnId),
+    /// The column at this position of the row as it was.
+    Old(usize),
+    /// `UPDATE` or `DELETE`; NULL for an inserted row.
+    Command,
 }

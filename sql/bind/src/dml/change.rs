@@ -1,5 +1,7 @@
 //! UPDATE and DELETE.
 
+use super::bound::BoundReturning;
+use super::returning::command_name;
 use std::sync::Arc;
 
 use sql_catalog::definition::{SetClause, Tree, Write};
@@ -72,7 +74,7 @@ pub(super) fn bind(
     let conditions = binder.conditions(tree, write.filter, Clause::Row("WHERE"))?;
     let (assignments, values) =
         Assignments::bind(tree, set.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
-    let returning = target.returning(tree, write, binder)?;
+    let returning = BoundReturning::bind(tree, write, &target, binder)?;
     let mut change = Box::new(BoundChange::bind_checked(&target.written, set.map(|_| assignments), binder)?);
 
     let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
@@ -81,7 +83,7 @@ pub(super) fn bind(
         .chain(returning.iter().flat_map(|returning| &returning.used))
         .copied()
         .collect();
-    let seen_by = select_if(target.require_reading(&used)?);
+    let seen_by = select_if(target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row));
 
     let Target { written, rel, row } = target;
     let table = written.table().clone();
@@ -107,11 +109,13 @@ pub(super) fn bind(
     }
 
     let key = key.into_iter().map(|id| binder.column(id));
-    let returned = returning.iter().flat_map(|returning| &returning.others).map(|id| binder.column(*id));
+    let name = || command_name(if set.is_some() { "UPDATE" } else { "DELETE" });
+    let returned = returning.iter().flat_map(|returning| returning.other_values(&row, &name, binder));
     let outputs = key.chain(values).chain(returned).collect();
     let source = BoundQuery { rel, outputs, columns: binder.exprs.columns.clone() };
 
     let is_only_table = write.from.is_empty()
+        && returning.as_ref().is_none_or(|returning| returning.others.is_empty())
         && !is_view
         && !has_computed_inputs
         && written.hierarchy.is_none()

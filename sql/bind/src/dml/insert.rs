@@ -1,5 +1,7 @@
 //! INSERT, and the new rows of MERGE and COPY.
 
+use super::bound::BoundReturning;
+use super::returning::command_name;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -28,7 +30,17 @@ impl BoundNewRows {
         Self::through_views(table, given, &[], context)
     }
 
-    /// The same, where columns of views supply the defaults for some positions.
+    /// The same for a statement, which may name a view.
+    pub(super) fn of_written(
+        written: &Written,
+        given: &[usize],
+        context: FunctionContext<'_>,
+    ) -> Result<Self, SqlError> {
+        let view_defaults = written.view_defaults(context.catalog, |position| !given.contains(&position))?;
+        Self::through_views(written.table(), given, &view_defaults, context)
+    }
+
+    /// Columns of views supply the defaults for some positions.
     fn through_views(
         table: &Arc<Table>,
         given: &[usize],
@@ -96,18 +108,20 @@ pub(super) fn bind(
     let (mut returning, mut conflict, mut reads_table) = (None, None, false);
     if write.returning.is_some() || insertion.conflict.is_some() {
         let target = Target::add(&written, write.target, binder)?;
-        returning = target.returning(tree, write, binder)?;
+        returning = BoundReturning::bind(tree, write, &target, binder)?;
         if let Some(returning) = &returning {
-            reads_table = target.require_reading(&returning.used)?;
+            reads_table = target.require_reading(&returning.used)? || returning.reads_old_row;
         }
         if let Some(clause) = &insertion.conflict {
-            reads_table |= conflict.insert(conflict::bind(tree, clause, &target, write.target, binder)?).reads_table;
+            let clause = conflict.insert(conflict::bind(tree, clause, &target, write.target, binder)?);
+            reads_table |= clause.reads_table;
+            if let Some((update, returning)) = clause.update.as_mut().zip(returning.as_ref()) {
+                update.values.outputs.extend(returning.other_values(&target.row, &|| command_name("UPDATE"), binder));
+            }
         }
     }
 
-    let view_defaults =
-        written.view_defaults(binder.context.catalog, |position| !input.positions.contains(&position))?;
-    let mut new_rows = Box::new(BoundNewRows::through_views(&table, &input.positions, &view_defaults, binder.context)?);
+    let mut new_rows = Box::new(BoundNewRows::of_written(&written, &input.positions, binder.context)?);
     new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
     new_rows.rules.assigned = input.targets();
     input.note_values(&mut new_rows.rules);

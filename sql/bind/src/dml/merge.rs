@@ -1,5 +1,9 @@
 //! MERGE, as a join of source and target that also chooses each row's WHEN clause and computes its values.
 
+use super::bound::BoundReturning;
+use super::returning::command_name;
+use crate::binder::null_unless;
+use crate::tree::Columns;
 use std::ops::Range;
 
 use sql_catalog::definition::{Tree, WhenClause, Write, WriteAction};
@@ -24,21 +28,15 @@ pub(super) fn bind(
     binder: &mut Binder<'_>,
 ) -> Result<BoundWrite, SqlError> {
     refuse_unreachable(when)?;
-    let (named, is_only) = named_relation(tree, write, binder)?;
-    if named.is_plain_view() {
-        return Err(SqlError::unsupported("MERGE into a view"));
-    }
-
-    let mut written = written(&named, Command::Insert, binder)?;
-    include_descendants(&mut written, is_only, binder);
+    let written = written_by_all(tree, write, when, binder)?;
     let table = written.table().clone();
-    let source = binder.sources(tree, &write.from)?;
+    let mut source = binder.sources(tree, &write.from)?;
 
     // NOT MATCHED clauses cannot see the target, so they are bound before it enters the scope.
-    let (matched, unmatched): (Vec<_>, Vec<_>) = when.iter().partition(|clause| clause.is_matched);
+    let (matched, unmatched): (Vec<_>, Vec<_>) = when.iter().partition(|clause| clause.has_target);
     let bind = |clause| When::bind(tree, clause, &written, &[], binder);
     let mut clauses = unmatched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?;
-    let kind = if clauses.is_empty() { JoinKind::Inner } else { JoinKind::Left };
+    let (keeps_source, keeps_target) = (!clauses.is_empty(), when.iter().any(|clause| clause.lacks_source));
 
     let target = Target::scan(&written, write.target, binder)?;
     let key = Vec::from_iter(target.identifying_columns().into_iter().map(|id| binder.column(id)));
@@ -46,43 +44,106 @@ pub(super) fn bind(
     let bind = |clause| When::bind(tree, clause, &written, &target.row.columns, binder);
     clauses.splice(..0, matched.into_iter().map(bind).collect::<Result<Vec<_>, _>>()?);
 
+    let mut source_mark = Expr::boolean(true);
+    if keeps_target {
+        (source, source_mark) = binder.mark_source(source, write.target);
+    }
+    let returning = BoundReturning::bind(tree, write, &target, binder)?;
+
     let values = clauses.iter().flat_map(|clause| &clause.action).flat_map(|(_, values)| values);
     let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
-    let used = exprs.flat_map(Expr::columns).chain(binder.discarded_columns.iter().copied()).collect();
-    let seen_by = select_if(target.require_reading(&used)?);
-    binder.roles().require_on_columns(
-        &table,
-        &[],
-        Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE,
-    )?;
-    if clauses.iter().any(|clause| clause.action.is_none()) {
-        binder.strict_roles().require_on_columns(&table, &[], Privileges::SELECT)?;
-    }
+    let inputs: Columns = exprs.flat_map(Expr::columns).collect();
+    let returned = returning.iter().flat_map(|returning| &returning.used);
+    let used = inputs.union(&binder.discarded_columns).chain(returned).copied().collect();
+    let seen_by = select_if(target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row));
+    check_target(&target, &clauses, returning.as_ref(), binder)?;
 
-    let rows = binder.behind_policies(target.rel, &table, &target.row.columns, seen_by)?;
-    let joined = source.join(kind, target.row.shown(rows, used), on);
-    let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0]));
+    let Target { rel, row, .. } = target;
+    let rel = binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &row.columns, seen_by))?;
+    let joined = match (keeps_source, keeps_target, row.shown(rel, inputs)) {
+        (false, false, target) => source.join(JoinKind::Inner, target, on),
+        (true, false, target) => source.join(JoinKind::Left, target, on),
+        (false, true, target) => target.join(JoinKind::Left, source, on),
+        (true, true, target) => source.join(JoinKind::Full, target, on),
+    };
+    let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0], &source_mark));
 
-    let (mut outputs, mut actions) = ([vec![chosen.clone()], key].concat(), Vec::new());
+    let (mut outputs, mut actions, mut commands) = ([vec![chosen.clone()], key].concat(), Vec::new(), Vec::new());
     for (mut action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
-        bind_policies(&mut action, &written, seen_by, binder)?;
+        bind_policies(&mut action, &written, seen_by, returning.is_some(), binder)?;
         let (is_chosen, first) = (binder.exprs.operator("=", chosen.clone(), number(actions.len()))?, outputs.len());
-        outputs.extend(values.into_iter().map(|value| {
-            let (ty, null) = (value.ty.clone(), Expr::constant(Datum::Null, value.ty.clone()));
-            Expr::new(Op::Case, vec![is_chosen.clone(), value, null], ty)
-        }));
+        outputs.extend(values.into_iter().map(|value| null_unless(&is_chosen, value)));
+        if let MergeAction::Change(change) = &action {
+            commands.extend([is_chosen, command_name(if change.assignments.is_some() { "UPDATE" } else { "DELETE" })]);
+        }
         actions.push((action, first..outputs.len()));
     }
+    commands.push(Expr::constant(Datum::Null, PgType::Text));
+    let command =
+        || if commands.len() == 1 { commands[0].clone() } else { Expr::new(Op::Case, commands.clone(), PgType::Text) };
+    outputs.extend(returning.iter().flat_map(|returning| returning.other_values(&row, &command, binder)));
+
     let rel = rel.filter(vec![Expr::test(Op::Not, vec![Expr::test(Op::IsNull, vec![chosen])])]);
     share_update_triggers(&mut actions, binder)?;
 
     let source = BoundQuery { rel, outputs, columns: binder.exprs.columns.clone() };
-    Ok(BoundWrite { table, source, action: BoundAction::Merge(actions), returning: None })
+    Ok(BoundWrite { table, source, action: BoundAction::Merge(actions), returning })
+}
+
+/// Finds the table that all actions write. Views on the way must allow each of them.
+fn written_by_all(tree: &Tree, write: &Write, when: &[WhenClause], binder: &mut Binder<'_>) -> Result<Written> {
+    let (named, is_only) = named_relation(tree, write, binder)?;
+    let mut commands = Vec::from_iter(when.iter().flat_map(|clause| &clause.action).map(|action| match action {
+        WriteAction::Insert(_) => Command::Insert,
+        WriteAction::Delete => Command::Delete,
+        WriteAction::Update(_) | WriteAction::Merge(_) => Command::Update,
+    }));
+
+    let last = commands.pop().unwrap_or(Command::Update);
+    let mut found = written(&named, last, binder)?;
+    for command in commands.into_iter().chain([last]).filter(|_| named.is_plain_view()) {
+        if binder.written(&named, command)?.table().is_plain_view() {
+            return Err(SqlError::unsupported("MERGE into a view with an INSTEAD OF trigger"));
+        }
+    }
+
+    let is_only = binder.writes_only(&found, is_only)?;
+    include_descendants(&mut found, is_only, binder);
+    Ok(found)
+}
+
+/// Checks what the actions have not checked for themselves.
+fn check_target(
+    target: &Target,
+    clauses: &[When],
+    returning: Option<&BoundReturning>,
+    binder: &Binder<'_>,
+) -> Result<()> {
+    let (written, table) = (&target.written, target.written.table());
+    let any = Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
+    written.writer().require_on_columns(table, &[], any)?;
+    if clauses.iter().any(|clause| clause.action.is_none()) {
+        binder.strict_roles().require_on_columns(written.named(), &[], Privileges::SELECT)?;
+    }
+
+    let inserts = clauses.iter().any(|clause| matches!(clause.action, Some((MergeAction::Insert(_), _))));
+    let locator = table.columns.len()..target.row.columns.len();
+    let returns_locator = returning.is_some_and(|own| {
+        let exprs = own.values.outputs.iter().chain(own.values.computed.iter().map(|(_, value)| value));
+        exprs.flat_map(Expr::columns).any(|id| target.row.columns[locator.clone()].contains(&id))
+    });
+    if inserts && returns_locator && !table.is_partitioned() {
+        return Err(SqlError::unsupported(
+            "a system column in RETURNING of a MERGE that inserts into an inherited table",
+        ));
+    }
+    Ok(())
 }
 
 /// A bound WHEN clause.
 struct When {
-    is_matched: bool,
+    has_target: bool,
+    lacks_source: bool,
     conditions: Vec<Expr>,
     /// The action and its values. `None` for DO NOTHING.
     action: Option<(MergeAction, Vec<Expr>)>,
@@ -110,11 +171,11 @@ impl When {
             Some(WriteAction::Insert(insertion)) => {
                 let mut input = Input::of_values(tree, insertion, written, Clause::Row("VALUES"), binder)?;
                 input.admit(insertion, written)?;
-                let new_rows = BoundNewRows::bind(written.table(), &input.positions, binder.context)?;
+                let new_rows = BoundNewRows::of_written(written, &input.positions, binder.context)?;
                 Some((MergeAction::Insert(new_rows), input.values))
             }
         };
-        Ok(When { is_matched: clause.is_matched, conditions, action })
+        Ok(When { has_target: clause.has_target, lacks_source: clause.lacks_source, conditions, action })
     }
 }
 
@@ -123,10 +184,18 @@ fn bind_policies(
     action: &mut MergeAction,
     written: &Written,
     seen_by: &[Command],
+    is_returned: bool,
     binder: &mut Binder<'_>,
 ) -> Result<(), SqlError> {
     let (rules, command) = match action {
-        MergeAction::Insert(new_rows) => return new_rows.rules.bind_row_checks(written, Command::Insert, &[], binder),
+        MergeAction::Insert(new_rows) => {
+            return new_rows.rules.bind_row_checks(
+                written,
+                Command::Insert,
+                if is_returned { seen_by } else { &[] },
+                binder,
+            );
+        }
         MergeAction::Change(BoundChange { rules, assignments: None }) => (rules, Command::Delete),
         MergeAction::Change(BoundChange { rules, .. }) => {
             rules.bind_row_checks(written, Command::Update, seen_by, binder)?;
@@ -153,12 +222,13 @@ fn share_update_triggers(actions: &mut [(MergeAction, Range<usize>)], binder: &B
 }
 
 /// The index of the action of the first clause that applies to a row. NULL for DO NOTHING, or if none applies.
-fn choice(clauses: &[When], target_key: &Expr) -> Expr {
+fn choice(clauses: &[When], target_key: &Expr, source_mark: &Expr) -> Expr {
     let (nothing, mut args, mut actions) = (Expr::constant(Datum::Null, PgType::Int4), Vec::new(), 0..);
-    for When { is_matched, conditions, action } in clauses {
-        let is_unmatched = Expr::test(Op::IsNull, vec![target_key.clone()]);
-        let is_of_kind = Expr::test(Op::Is(!is_matched), vec![is_unmatched]);
-        args.push(Expr::connect(Op::And, [vec![is_of_kind], conditions.clone()].concat()));
+    let lacks =
+        |side: &Expr, is_lacking| Expr::test(Op::Is(is_lacking), vec![Expr::test(Op::IsNull, vec![side.clone()])]);
+    for When { has_target, lacks_source, conditions, action } in clauses {
+        let is_of_kind = vec![lacks(target_key, !has_target), lacks(source_mark, *lacks_source)];
+        args.push(Expr::connect(Op::And, [is_of_kind, conditions.clone()].concat()));
         args.push(action.as_ref().and_then(|_| actions.next()).map_or_else(|| nothing.clone(), number));
     }
     args.push(nothing);
@@ -170,7 +240,8 @@ fn number(place: usize) -> Expr {
 }
 
 fn refuse_unreachable(clauses: &[WhenClause]) -> Result<(), SqlError> {
-    let is_last_of_kind = |at: usize| clauses[at + 1..].iter().all(|later| later.is_matched != clauses[at].is_matched);
+    let kind = |clause: &WhenClause| (clause.has_target, clause.lacks_source);
+    let is_last_of_kind = |at: usize| clauses[at + 1..].iter().all(|later| kind(later) != kind(&clauses[at]));
     match (0..clauses.len()).all(|at| clauses[at].condition.is_some() || is_last_of_kind(at)) {
         true => Ok(()),
         false => Err(SqlError::syntax("unreachable WHEN clause specified after unconditional WHEN clause")),

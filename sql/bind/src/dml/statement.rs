@@ -197,15 +197,5 @@ fn bind_write(tree: &Tree, write: &Write, binder: &mut Binder<'_>) -> Result<Box
     bound.source.columns.extend_from_slice(&binder.exprs.columns[bound.source.columns.len()..]);
     destinations::use_for_changes(&bound, binder);
     key_locks::lock_related(&bound, binder);
-
-    let has_xmax = matches!(write.action, WriteAction::Insert(_)) && !bound.table.is_plain_view();
-    if let Some(values) = bound.returning.as_mut().map(|returning| &mut returning.values)
-        && let Some(xmax) = binder.take_xmax(&values.outputs, has_xmax)?
-    {
-        binder.roles().require(bound.table.securable(), sql_catalog::Privileges::SELECT)?;
-        values.inputs.iter_mut().filter(|id| **id == xmax.column).for_each(|id| *id = xmax.is_updated);
-        values.computed.push((xmax.column, xmax.value));
-        values.columns.clone_from(&binder.exprs.columns);
-    }
     Ok(Box::new(bound))
 }

@@ -1,4 +1,4 @@
-//! The relation that a statement writes, and its RETURNING clause.
+//! The relation that a statement writes.
 
 use std::sync::Arc;
 
@@ -6,16 +6,13 @@ use sql_catalog::definition::{RangeId, RangeKind, Tree, Write};
 use sql_catalog::partition_dump::loading_root;
 use sql_catalog::{Command, Privileges, Table};
 use sql_error::SqlError;
-use sql_types::Field;
 use sqlparser::ast;
 
-use super::bound::{BoundChange, BoundReturning};
-use super::row_exprs::RowExprs;
+use super::bound::BoundChange;
 use crate::binder::{Binder, Written, WrittenRow};
 use crate::errors::missing;
-use crate::expressions::columns::{Clause, Output};
 use crate::names::find_target;
-use crate::tree::{ColumnId, Columns, Expr, Rel};
+use crate::tree::{ColumnId, Columns, Rel};
 
 /// The target relation, in the binder's scope.
 pub(super) struct Target {
@@ -62,35 +59,6 @@ impl Target {
             self.written.require_reading(&read)?;
         }
         Ok(!read.is_empty())
-    }
-
-    pub fn returning(
-        &self,
-        tree: &Tree,
-        write: &Write,
-        binder: &mut Binder<'_>,
-    ) -> Result<Option<BoundReturning>, SqlError> {
-        let Some(items) = &write.returning else { return Ok(None) };
-        let outputs = binder.in_clause(Clause::Row("RETURNING"), |binder| {
-            items
-                .iter()
-                .map(|(name, value)| Ok(Output { name: name.clone(), expr: binder.expression(tree, *value)? }))
-                .collect()
-        })?;
-        let outputs = binder.exprs.resolve_outputs(outputs)?;
-        let fields =
-            outputs.iter().map(|output| Field { name: output.name.clone(), ty: output.expr.ty.clone() }).collect();
-        let columns = binder.describe(&outputs);
-
-        let exprs = Vec::from_iter(outputs.into_iter().map(|output| output.expr));
-        let used: Columns = exprs.iter().flat_map(Expr::columns).collect();
-        let own = &self.row.columns[..];
-        let computed = self.row.computed_for(used.clone());
-        let is_other = |id: &ColumnId| !own.contains(id) && computed.iter().all(|(of_view, _)| of_view != id);
-        let others = Vec::from_iter(used.iter().copied().filter(is_other));
-
-        let values = RowExprs { computed, ..RowExprs::new([own, &others].concat(), exprs, binder) };
-        Ok(Some(BoundReturning { columns, values, fields, others, used }))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Calls of functions, and the syntax that stands for calls.
 
+use crate::names::MERGE_ACTION;
 use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, SortKey, SubqueryKind};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, Type};
@@ -63,6 +64,13 @@ impl<'a> Resolver<'a> {
         };
         if name == "row" && plain_arguments(syntax).is_some() {
             return self.row(args);
+        }
+
+        if name == MERGE_ACTION
+            && plain_arguments(syntax).is_some_and(|(_, args)| args.is_empty())
+            && let Some(action) = self.merge_action()
+        {
+            return Ok(action);
         }
 
         let mut call = Call { is_distinct, ..Call::new(Callee::BuiltIn(name), notation) };
@@ -307,7 +315,8 @@ impl<'a> Resolver<'a> {
 /// A key with the direction that is written after it.
 pub(super) fn ordered<T>(key: T, syntax: &ast::OrderByExpr) -> SortKey<T> {
     let is_descending = syntax.options.asc == Some(false);
-    SortKey { key, is_descending, nulls_first: syntax.options.nulls_first.unwrap_or(is_descending) }
+    let nulls_first = syntax.options.nulls_first.unwrap_or(is_descending);
+    SortKey { key, is_descending, nulls_first, is_bytewise: syntax.with_fill == Some(sql_parser::BYTEWISE) }
 }
 
 /// The name and arguments of a call that has no further clauses.

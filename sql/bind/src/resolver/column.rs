@@ -32,14 +32,21 @@ impl<'a> Resolver<'a> {
             [] => return fail(code::SYNTAX_ERROR, "empty column reference"),
         };
 
-        let found = self.or_variable(&names, column).or_else(|error| self.xmax_or(&names, error));
+        let found = self.or_variable(&names, column);
+        if found.is_err() && self.reveal_row_version(&names[0]) {
+            return self.identifier(parts);
+        }
+        let found = found.or_else(|error| self.xmax_or(&names, error));
         found.map_err(|error| placed(error, self.input.text, parts[0].span.start))
     }
 
     /// `t.*` as one value.
     pub(super) fn row_named(&mut self, parts: &[String]) -> Result<Value> {
         let row = self.item(parts).map(|item| self.whole_row(item));
-        self.or_variable(parts, row)
+        match self.or_variable(parts, row) {
+            Err(_) if self.reveal_row_version(&parts[0]) => self.row_named(parts),
+            found => found,
+        }
     }
 
     /// `$1`: an input of a routine, or else a parameter of the statement.
@@ -70,7 +77,10 @@ impl<'a> Resolver<'a> {
         let parts = name_parts(name)?;
         match self.item(&parts).map(|item| item.columns.clone()) {
             Ok(columns) => Ok(self.named_values(columns)),
-            Err(_) => self.row_named(&parts).and_then(|variable| self.all_fields(&variable)),
+            Err(error) => match self.or_variable(&parts, Err(error)) {
+                Err(_) if self.reveal_row_version(&parts[0]) => self.qualified_star(name),
+                variable => self.all_fields(&variable?),
+            },
         }
     }
 
@@ -106,7 +116,14 @@ impl<'a> Resolver<'a> {
             if let Some(found) = only(visible(&scope.items).filter(|column| is_named(&column.name, name)), name)? {
                 return Ok(self.column_reference(found));
             }
-            if let Some(found) = only(scope.items.iter().filter_map(|item| self.unlisted_column(item, name)), name)? {
+            if let Some(found) = only(
+                scope
+                    .items
+                    .iter()
+                    .filter(|item| !item.is_row_version)
+                    .filter_map(|item| self.unlisted_column(item, name)),
+                name,
+            )? {
                 return Ok(found);
             }
         }
@@ -166,6 +183,7 @@ impl<'a> Resolver<'a> {
         let is_table = |item: &&Item<'_>| {
             names.iter().nth_back(1).is_none_or(|qualifier| item.name.as_deref() == Some(qualifier))
                 && !item.system_columns.is_empty()
+                && !item.is_row_version
         };
         let is_xmax = error.code == code::UNDEFINED_COLUMN && names.last().is_some_and(|name| name == "xmax");
         let table = self.scopes.iter().rev().flat_map(|scope| &scope.items).find(is_table);

@@ -33,6 +33,17 @@ pub(super) struct Scope<'a> {
     pub is_in_window: bool,
     /// `None` within FROM, where equal text may refer to different columns.
     pub subqueries: Option<Vec<KnownSubquery<'a>>>,
+    /// Set within RETURNING.
+    pub returned: Option<Returned<'a>>,
+}
+
+/// The row that RETURNING describes.
+#[derive(Clone, Copy)]
+pub(super) struct Returned<'a> {
+    pub table: &'a Table,
+    /// The range entries of its old and its new version, once they are named.
+    pub versions: [Option<RangeId>; 2],
+    pub is_merge: bool,
 }
 
 /// An item of FROM, or the columns of a join with USING.
@@ -47,6 +58,8 @@ pub(super) struct Item<'a> {
     pub hidden: Vec<Column<'a>>,
     /// Its columns are found by their qualified names only: a join has merged them.
     pub is_merged: bool,
+    /// It is `old` or `new` in RETURNING, whose system columns need a qualifier too.
+    pub is_row_version: bool,
     /// Its name stands for its one value, not for a row.
     pub is_scalar: bool,
     /// The OID of its table or view.

@@ -59,9 +59,6 @@ impl<'a> Resolver<'a> {
         with: Option<&'a ast::With>,
         write: &'a dml::Write,
     ) -> Result<Cte> {
-        if matches!(write.command, dml::Command::Merge(_)) {
-            return fail(code::FEATURE_NOT_SUPPORTED, "MERGE not supported in WITH query");
-        }
         self.refuse_traversal(alias)?;
 
         let rows = self.with(with, |resolver| resolver.write(write))?;
@@ -71,8 +68,16 @@ impl<'a> Resolver<'a> {
     fn write(&mut self, syntax: &'a dml::Write) -> Result<Rows> {
         let target = self.written_relation(syntax)?;
         let action = WriteAction::Delete;
-        let mut write =
-            Write { target: target.range, from: Vec::new(), filter: None, cursor: None, action, returning: None };
+        let mut write = Write {
+            target: target.range,
+            from: Vec::new(),
+            filter: None,
+            cursor: None,
+            action,
+            returning: None,
+            old: None,
+            new: None,
+        };
 
         let outputs = self.nested(|resolver| {
             match &syntax.command {
@@ -84,7 +89,7 @@ impl<'a> Resolver<'a> {
                 dml::Command::Delete(rows) => resolver.row_selection(rows, target, &mut write)?,
                 dml::Command::Merge(merge) => resolver.merge_into(merge, target, &mut write)?,
             }
-            resolver.returning(syntax, &mut write)
+            resolver.returning(syntax, target.table, &mut write)
         })?;
         Ok(self.add_query(Body::Write(Box::new(write)).into(), outputs))
     }
@@ -118,15 +123,6 @@ impl<'a> Resolver<'a> {
             item = Item { name: Some(alias.clone().into()), schema: None, ..item };
         }
         self.scope().items.push(item);
-    }
-
-    fn returning(&mut self, syntax: &'a dml::Write, write: &mut Write) -> Result<Vec<Output>> {
-        let Some(items) = &syntax.returning else { return Ok(Vec::new()) };
-        let targets = self.targets(items)?;
-        write.returning = Some(targets.iter().map(|(name, value)| (name.clone(), value.node)).collect());
-
-        let outputs = targets.into_iter().map(|(name, value)| Output { name, expr: value.expr }).collect();
-        if self.infers_types { self.exprs.resolve_outputs(outputs) } else { Ok(outputs) }
     }
 
     /// FROM or USING, whose items cannot refer to the target, and WHERE.
@@ -169,7 +165,7 @@ impl<'a> Resolver<'a> {
         let mut outputs = Vec::new();
         if statement.returning.is_some() || syntax.on_conflict.is_some() {
             self.add_target(target);
-            outputs = self.returning(statement, write)?;
+            outputs = self.returning(statement, target.table, write)?;
             insertion.conflict =
                 syntax.on_conflict.as_deref().map(|clause| self.conflict(clause, target)).transpose()?;
         }
@@ -355,15 +351,17 @@ impl<'a> Resolver<'a> {
 
         // NOT MATCHED clauses cannot see the target, so they are resolved before it enters the scope.
         let mut clauses = vec![None; syntax.clauses.len()];
-        for is_matched in [false, true] {
-            if is_matched {
+        let source_items = self.scope().items.len();
+        for has_target in [false, true] {
+            if has_target {
                 self.add_target(target);
                 write.filter = self.condition(Some(&syntax.on))?;
             }
             for (clause, resolved) in
-                syntax.clauses.iter().zip(&mut clauses).filter(|(own, _)| own.is_matched == is_matched)
+                syntax.clauses.iter().zip(&mut clauses).filter(|(own, _)| own.has_target == has_target)
             {
-                *resolved = Some(self.when(clause, target)?);
+                let hidden = if clause.has_source { 0 } else { source_items };
+                *resolved = Some(self.without_items(hidden, |resolver| resolver.when(clause, target))?);
             }
         }
         write.action = WriteAction::Merge(clauses.into_iter().flatten().collect());
@@ -381,7 +379,7 @@ impl<'a> Resolver<'a> {
                 Some(WriteAction::Insert(self.insertion(columns, row.as_slice(), target)?))
             }
         };
-        Ok(WhenClause { is_matched: syntax.is_matched, condition, action })
+        Ok(WhenClause { has_target: syntax.has_target, lacks_source: !syntax.has_source, condition, action })
     }
 }
 

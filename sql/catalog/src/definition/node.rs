@@ -309,6 +309,9 @@ pub struct SortKey<T> {
     /// NULLs come first, explicitly or by default.
     #[serde(rename = "nulls_first", default, skip_serializing_if = "std::ops::Not::not")]
     pub nulls_first: bool,
+    /// `USING ~<~` or `USING ~>~`. Needs cluster version 6.
+    #[serde(rename = "is_bytewise", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_bytewise: bool,
 }
 
 /// A window, including the clauses that it inherits from another.

@@ -2,22 +2,41 @@
 
 use super::node::{Callee, NodeId, NodeKind};
 use super::query::Body;
+use super::query::Cte;
 use super::range::{Range, RangeKind};
 use super::tree::Tree;
+use super::write::Write;
 use super::write::{SetClause, WriteAction};
 
 impl Tree {
     /// Whether storing it must wait for cluster version 6, apart from the built-in objects that it names.
     pub fn has_forms_of_version_6(&self) -> bool {
+        let is_merge = |write: &Write| matches!(write.action, WriteAction::Merge(_));
+        let is_merge_item = |item: &Cte| matches!(&self[item.query].body, Body::Write(write) if is_merge(write));
         let is_new_query = |body: &Body| match body {
-            Body::Write(write) => write.cursor.is_some() || self.is_new_action(&write.action),
+            Body::Write(write) => {
+                write.cursor.is_some()
+                    || write.old.or(write.new).is_some()
+                    || (is_merge(write) && write.returning.is_some())
+                    || self.is_new_action(&write.action)
+            }
             _ => false,
         };
 
         self.nodes.iter().any(|node| matches!(&node.kind, NodeKind::SystemColumn(_, name) if name == "xmax"))
             || self.nodes.iter().any(|node| matches!(node.kind, NodeKind::SqlJson(_)))
-            || self.queries.iter().any(|query| is_new_query(&query.body))
+            || self.queries.iter().any(|query| is_new_query(&query.body) || query.with.iter().any(is_merge_item))
+            || self.has_bytewise_key()
             || self.ranges.iter().any(|range| self.is_new_range(range))
+    }
+
+    fn has_bytewise_key(&self) -> bool {
+        let of_calls =
+            self.nodes.iter().filter_map(|node| if let NodeKind::Call(call) = &node.kind { Some(call) } else { None });
+        let of_calls = of_calls.flat_map(|call| call.order_by.iter().chain(&call.within_group));
+
+        of_calls.chain(self.windows.iter().flat_map(|window| &window.order_by)).any(|key| key.is_bytewise)
+            || self.queries.iter().flat_map(|query| &query.order_by).any(|key| key.is_bytewise)
     }
 
     fn is_new_action(&self, action: &WriteAction) -> bool {
@@ -33,7 +52,8 @@ impl Tree {
             WriteAction::Update(clauses) => clauses.iter().any(sets_part),
             WriteAction::Delete => false,
             WriteAction::Merge(clauses) => {
-                clauses.iter().flat_map(|clause| &clause.action).any(|action| self.is_new_action(action))
+                clauses.iter().any(|clause| clause.lacks_source)
+                    || clauses.iter().flat_map(|clause| &clause.action).any(|action| self.is_new_action(action))
             }
         }
     }

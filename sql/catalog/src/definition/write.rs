@@ -28,6 +28,12 @@ pub struct Write {
     /// The names and values after RETURNING.
     #[serde(rename = "returning")]
     pub returning: Option<Vec<(String, NodeId)>>,
+    /// The entry for the row before the write, if RETURNING names it. Needs cluster version 6.
+    #[serde(rename = "old", default, skip_serializing_if = "Option::is_none")]
+    pub old: Option<RangeId>,
+    /// The same for the row after the write.
+    #[serde(rename = "new", default, skip_serializing_if = "Option::is_none")]
+    pub new: Option<RangeId>,
 }
 
 /// A command, or the action of a clause of MERGE.
@@ -104,9 +110,12 @@ pub struct ConflictClause {
 /// A WHEN clause of MERGE.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WhenClause {
-    /// MATCHED rather than NOT MATCHED.
+    /// The clause is for rows that the target has: MATCHED, or NOT MATCHED BY SOURCE.
     #[serde(rename = "is_matched")]
-    pub is_matched: bool,
+    pub has_target: bool,
+    /// NOT MATCHED BY SOURCE. Needs cluster version 6.
+    #[serde(rename = "lacks_source", default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_source: bool,
     /// The condition after AND.
     #[serde(rename = "condition")]
     pub condition: Option<NodeId>,

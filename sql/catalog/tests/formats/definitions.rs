@@ -46,7 +46,7 @@ fn an_unknown_format_is_rejected() {
 }
 
 fn sort_key<T>(key: T) -> SortKey<T> {
-    SortKey { key, is_descending: true, nulls_first: true }
+    SortKey { key, is_descending: true, nulls_first: true, is_bytewise: false }
 }
 
 fn values(golden: &mut Golden) {
@@ -294,18 +294,24 @@ fn write(golden: &mut Golden) -> Write {
     let insertion = Insertion {
         columns: vec![NODE],
         overrides_system_value: true,
+        overrides_user_value: false,
         rows: vec![vec![Some(NODE), None]],
         query: Some(QUERY),
         conflict,
     };
+    golden.json("Insertion with OVERRIDING USER VALUE", Insertion { overrides_user_value: true, ..insertion.clone() });
     let insertion = golden.json("Insertion", insertion);
-    let when = WhenClause { is_matched: true, condition: Some(NODE), action: Some(WriteAction::Delete) };
+    let when =
+        WhenClause { has_target: true, lacks_source: false, condition: Some(NODE), action: Some(WriteAction::Delete) };
+    golden.json("WhenClause BY SOURCE", WhenClause { lacks_source: true, ..when.clone() });
     let when = golden.json("WhenClause", when);
     golden.json_variants(variants! { WriteAction: Insert(insertion), Update(assignments), Delete, Merge(vec![when]) });
 
     let returning = Some(vec![("id".into(), NODE)]);
-    golden.json(
-        "Write",
-        Write { target: RANGE, from: vec![RANGE], filter: Some(NODE), action: WriteAction::Delete, returning },
-    )
+    golden.json("SortKey with USING", SortKey { is_bytewise: true, ..sort_key(NODE) });
+    let (from, filter, action) = (vec![RANGE], Some(NODE), WriteAction::Delete);
+    let write = Write { target: RANGE, from, filter, cursor: None, action, returning, old: None, new: None };
+    let cursor = Some("c".into());
+    golden.json("Write of version 6", Write { cursor, old: Some(RANGE), new: Some(RANGE), ..write.clone() });
+    golden.json("Write", write)
 }

@@ -1,11 +1,15 @@
 //! MERGE.
 //!
 //! ```text
-//!   source LEFT JOIN target ─▶ for each row: which WHEN it is of, the target's key, that clause's values ─▶ written
+//!   source JOIN target ─▶ for each row: which WHEN it is of, the target's key, that clause's values ─▶ written
 //! ```
 //!
 //! Unless a trigger or an expression could tell, the join is read to its end and its rows are grouped into batches.
 
+use super::returning::Returning;
+use super::routing::RoutedRow;
+use crate::codec::row_key;
+use sql_plan::QueryPlan;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -42,7 +46,12 @@ impl Merge {
         self.actions.iter().any(|(action, _)| action.rules().has_triggers())
     }
 
-    pub(super) async fn execute(&self, running: &Running, pending: &mut Pending) -> Result<u64, SqlError> {
+    pub(super) async fn execute(
+        &self,
+        running: &Running,
+        output: &mut Returning<'_>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
         let mut actions = Vec::from_iter(self.actions.iter().map(|(action, _)| action));
         actions.sort_by_key(|action| action.trigger_order());
         for action in &actions {
@@ -50,35 +59,35 @@ impl Merge {
         }
 
         let mut held = HeldRows::new(true);
-        let outcome = self.write_source(running, &mut held, pending).await;
-        let written = held.finish(running, outcome, pending).await?;
+        let outcome = self.write_source(running, &mut held, output, pending).await;
+        held.finish(running, outcome, pending).await?;
 
         for action in actions.iter().rev() {
             action.rules().end(running, pending).await?;
         }
-        Ok(written)
+        Ok(())
     }
 
     async fn write_source(
         &self,
         running: &Running,
         held: &mut HeldRows,
+        output: &mut Returning<'_>,
         pending: &mut Pending,
-    ) -> Result<u64, SqlError> {
+    ) -> Result<(), SqlError> {
         let mut stream = execute(&self.plan.input, running).await?;
         if self.plan.input.traits.has(Traits::SEES_WRITES) || running.interleaves_steps() {
-            let mut count = 0;
             while let Some(mut rows) = stream.next().await? {
-                count += self.write(running, &mut rows, held, pending).await?;
+                self.write(running, &mut rows, held, output, pending).await?;
             }
-            return Ok(count);
+            return Ok(());
         }
 
         let (mut rows, _memory) = stream.keep(&running.memory).await?.into_parts();
         if !self.plan.is_row_by_row && !self.has_triggers() {
             self.group(&mut rows);
         }
-        self.write(running, &mut rows, held, pending).await
+        self.write(running, &mut rows, held, output, pending).await
     }
 
     /// Puts deletions first and insertions last, so that no unique key is taken before it is given up. The rows of
@@ -100,22 +109,22 @@ impl Merge {
         &self.actions[row[0].as_i64().unwrap_or_default() as usize]
     }
 
-    /// Applies each row's action, in the order of the rows. Returns how many rows were changed.
+    /// Applies each row's action, in the order of the rows.
     async fn write(
         &self,
         running: &Running,
         rows: &mut [Row],
         held: &mut HeldRows,
+        output: &mut Returning<'_>,
         pending: &mut Pending,
-    ) -> Result<u64, SqlError> {
-        let mut count = 0;
+    ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
             if self.plan.is_row_by_row || self.has_triggers() {
                 self.lock_targets(running, rows).await?;
             }
-            count += self.write_window(running, rows, held, pending).await?;
+            self.write_window(running, rows, held, output, pending).await?;
         }
-        Ok(count)
+        Ok(())
     }
 
     /// Locks together the rows that will be changed a few at a time.
@@ -143,41 +152,37 @@ impl Merge {
         running: &Running,
         rows: &mut [Row],
         held: &mut HeldRows,
+        output: &mut Returning<'_>,
         pending: &mut Pending,
-    ) -> Result<u64, SqlError> {
-        let batch_rows = if self.plan.is_row_by_row { 1 } else { BATCH_ROWS };
-        let batches: Vec<_> =
-            rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| rows.chunks_mut(batch_rows)).collect();
+    ) -> Result<(), SqlError> {
+        let others_start = self.actions.last().map_or(0, |(_, places)| places.end);
+        let has_others = rows.first().is_some_and(|row| row.len() > others_start) && self.plan.returns_rows;
+        let batches = rows.chunk_by_mut(|one, next| one[0] == next[0]).flat_map(|rows| {
+            // A trigger may skip an inserted row, which would part the others from their inputs of RETURNING.
+            let may_skip = matches!(&self.action_of(&rows[0]).0, Action::Insert(new) if new.router.is_some() || new.rules.has_triggers());
+            rows.chunks_mut(if self.plan.is_row_by_row || (has_others && may_skip) { 1 } else { BATCH_ROWS })
+        });
 
-        let mut count = 0;
-        for rows in batches {
+        for rows in Vec::from_iter(batches) {
             let (action, places) = self.action_of(&rows[0]);
+            let others: Vec<Row> = rows.iter_mut().map(|row| row.split_off(others_start)).collect();
             let values: Vec<Row> = rows.iter_mut().map(|row| row.drain(places.clone()).collect()).collect();
             match action {
-                Action::Insert(new_rows) if let Some(router) = &new_rows.router => {
-                    let rows = new_rows.complete(running, values).await?;
-                    let (mut rows, rejection) =
-                        Box::pin(router.admit_all(running, &new_rows.rules, rows, &mut pending.init_plans)).await?;
-                    held.write(running, pending).await?;
-                    Box::pin(router.insert(running, &mut rows, pending)).await.0?;
-                    rejection.map_or(Ok(()), Err)?;
-                    count += rows.len() as u64;
-                }
                 Action::Insert(new_rows) => {
-                    let (rows, rejection) = new_rows.admitted(running, values, &mut pending.init_plans).await?;
-                    if !held.is_empty()
-                        && Entries::of_insert(running, &new_rows.rules, &rows)?.is_blocked(&running.transaction).await?
-                    {
-                        held.write(running, pending).await?;
+                    let (mut rows, rejection) = insert(new_rows, running, values, held, pending).await?;
+                    output.written += rows.len() as u64;
+                    for (row, others) in rows.iter_mut().zip(others).filter(|_| has_others) {
+                        row.resize(output.width - others.len(), Datum::Null);
+                        row.extend(others);
                     }
-                    Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
+                    output.push(running, rows).await?;
                     rejection.map_or(Ok(()), Err)?;
-                    count += rows.len() as u64;
                 }
                 Action::Change(change) => {
                     let mut wanted = Vec::with_capacity(rows.len());
-                    for (row, values) in rows.iter_mut().zip(values) {
+                    for ((row, mut values), others) in rows.iter_mut().zip(values).zip(others) {
                         let key = change.key_of(row.drain(1..))?;
+                        values.extend(others);
                         if pending.touch(&key)? {
                             wanted.push((key, values));
                         }
@@ -189,12 +194,49 @@ impl Merge {
                     if has_repeated_target {
                         return Err(affected_twice());
                     }
-                    count += change.apply(running, found, false, held, pending).await?.0;
+                    let (count, rows) = change.apply(running, found, self.plan.returns_rows, held, pending).await?;
+                    output.written += count;
+                    output.push(running, rows).await?;
                 }
             }
         }
-        Ok(count)
+        Ok(())
     }
+}
+
+/// Inserts rows up to the first that is refused. Returns them as they were written, and the error of that one.
+async fn insert(
+    new_rows: &NewRows,
+    running: &Running,
+    values: Vec<Row>,
+    held: &mut HeldRows,
+    pending: &mut Pending,
+) -> Result<(Vec<Row>, Option<SqlError>), SqlError> {
+    // Only another part of the statement can come upon these rows.
+    let is_shared = running.steps.iter().any(|step| !step.is_streamed());
+
+    if let Some(router) = &new_rows.router {
+        let rows = new_rows.complete(running, values).await?;
+        let (mut rows, rejection) =
+            Box::pin(router.admit_all(running, &new_rows.rules, rows, &mut pending.init_plans)).await?;
+        held.write(running, pending).await?;
+        for RoutedRow { partition, row } in rows.iter().filter(|_| is_shared) {
+            pending.touch(&row_key(&partition.rules.table, row)?)?;
+        }
+        Box::pin(router.insert(running, &mut rows, pending)).await.0?;
+        return Ok((rows.iter().map(RoutedRow::to_root).collect(), rejection));
+    }
+
+    let (rows, rejection) = new_rows.admitted(running, values, &mut pending.init_plans).await?;
+    if !held.is_empty() && Entries::of_insert(running, &new_rows.rules, &rows)?.is_blocked(&running.transaction).await?
+    {
+        held.write(running, pending).await?;
+    }
+    for row in rows.iter().filter(|_| is_shared) {
+        pending.touch(&row_key(&new_rows.rules.table, row)?)?;
+    }
+    Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
+    Ok((rows, rejection))
 }
 
 fn affected_twice() -> SqlError {
@@ -203,10 +245,13 @@ fn affected_twice() -> SqlError {
 }
 
 impl Action {
-    pub fn new(clause: &MergeClause) -> Self {
+    /// `statement` has the RETURNING list.
+    pub fn new(clause: &MergeClause, statement: &QueryPlan) -> Self {
         match clause {
             MergeClause::Insert(new_rows) => Action::Insert(Box::new(NewRows::new(new_rows))),
-            MergeClause::Change(change) => Action::Change(Box::new(RowChange::new(change, |_| false))),
+            MergeClause::Change(change) => {
+                Action::Change(Box::new(RowChange::new(change, |position| statement.reads_input(position))))
+            }
         }
     }
 

@@ -53,7 +53,7 @@ impl MutationOperator {
                 Command::Change(Change { plan: mutation.clone(), target: target.clone(), change })
             }
             Action::Merge(clauses) => {
-                let actions = clauses.iter().map(|(clause, values)| (merge::Action::new(clause), values.clone()));
+                let actions = clauses.iter().map(|(clause, values)| (merge::Action::new(clause, plan), values.clone()));
                 Command::Merge(Merge { plan: mutation.clone(), actions: actions.collect() })
             }
         };
@@ -85,7 +85,7 @@ impl MutationOperator {
                 insert.execute(running, &mut output, pending).boxed().await?;
             }
             Command::Change(change) => change.execute(running, &mut output, pending).await?,
-            Command::Merge(merge) => output.written = merge.execute(running, pending).boxed().await?,
+            Command::Merge(merge) => merge.execute(running, &mut output, pending).boxed().await?,
         }
 
         if let Some(profile) = &running.profile {

@@ -1,5 +1,6 @@
 //! The projection above a mutation, and the result of a statement that writes.
 
+use sql_types::Datum;
 use std::sync::Arc;
 
 use sql_context::Row;
@@ -25,6 +26,8 @@ pub(super) struct Returning<'p> {
     pub written: u64,
     /// `None` without a RETURNING clause.
     plan: Option<&'p Arc<QueryPlan>>,
+    /// The number of values in a row of its input.
+    pub width: usize,
     init_plans: InitPlans,
     /// Takes the rows instead of `returned`, if the mutation is a WITH item that runs on demand.
     reader: Option<&'p mut StepProducer>,
@@ -36,15 +39,17 @@ impl<'p> Returning<'p> {
         Returning {
             written: 0,
             plan,
+            width: plan.and_then(|plan| plan.mutation()).map_or(0, |mutation| mutation.returned_width),
             init_plans: InitPlans::default(),
             reader,
             returned: KeptRows::new(&running.memory),
         }
     }
 
-    /// Evaluates RETURNING for written rows.
-    pub async fn push(&mut self, running: &Running, rows: Vec<Row>) -> Result<(), SqlError> {
+    /// Evaluates RETURNING for written rows. The inputs that a row lacks are NULL.
+    pub async fn push(&mut self, running: &Running, mut rows: Vec<Row>) -> Result<(), SqlError> {
         let Some(plan) = self.plan else { return Ok(()) };
+        rows.iter_mut().for_each(|row| row.resize(self.width, Datum::Null));
         for row in Box::pin(self.init_plans.project(plan, running, rows)).await? {
             match &mut self.reader {
                 Some(reader) => Box::pin(reader.push(row)).await?,

@@ -74,8 +74,8 @@ impl OnConflict {
         self.update.as_ref().map(|update| &*update.change.rules)
     }
 
-    /// Inserts each row, or does what the clause says. Returns those that were written, each followed by whether it was
-    /// updated, for `xmax`.
+    /// Inserts each row, or does what the clause says. Returns those that were written. An updated one is followed by
+    /// the other inputs of RETURNING.
     pub async fn upsert_all(
         &self,
         running: &Running,
@@ -115,7 +115,7 @@ impl OnConflict {
             exclusions.iter().for_each(|index| pending.note_arbitrated(index.id));
             pending.touch(&row_key(&self.table, &row)?)?;
             self.insert(running, rules, &row, pending).await?;
-            return Ok(Some(with_flag(row, false)));
+            return Ok(Some(row));
         };
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
         refuse_second_change(&stored.key, pending)?;
@@ -145,7 +145,7 @@ impl OnConflict {
                 .detail("The updated row would belong in a different partition."));
         }
         let Some(new) = applied.returned.pop() else { return Ok(None) };
-        pending.touch(&row_key(&self.table, &new)?).map(|_| Some(with_flag(new, true)))
+        pending.touch(&row_key(&self.table, &new)?).map(|_| Some(new))
     }
 
     /// Inserts a row that conflicts in no public index. Whether it conflicts in another depends on how their job ends.
@@ -304,11 +304,6 @@ impl OnConflict {
 
 async fn get(running: &Running, key: &Bytes, options: GetOptions) -> Result<Option<Bytes>, SqlError> {
     Ok(running.transaction.get_within(std::slice::from_ref(key), options, usize::MAX).await?.pop().flatten())
-}
-
-fn with_flag(mut row: Row, is_updated: bool) -> Row {
-    row.push(Datum::Bool(is_updated));
-    row
 }
 
 fn selected<'r>(rows: &'r [Row], is_selected: &[bool]) -> Vec<&'r Row> {

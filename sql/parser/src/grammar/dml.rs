@@ -1,7 +1,8 @@
 //! INSERT, UPDATE and DELETE.
 
+use crate::dml::Returning;
 use sql_error::SqlError;
-use sqlparser::ast::{AccessExpr, Expr, Ident, ObjectName, SelectItem};
+use sqlparser::ast::{AccessExpr, Expr, Ident, ObjectName};
 
 use super::query::nested_write;
 use super::{Grammar, Result};
@@ -205,7 +206,23 @@ impl Grammar<'_, '_> {
         Ok(target)
     }
 
-    fn returning(&mut self) -> Result<Option<Vec<SelectItem>>> {
-        self.behind("returning", |grammar| grammar.list(Self::select_item))
+    pub(super) fn returning(&mut self) -> Result<Option<Returning>> {
+        self.behind("returning", |grammar| {
+            let mut clause = Returning::default();
+            for (is_old, alias) in grammar.behind("with", |grammar| grammar.tuple(Self::row_alias))?.unwrap_or_default()
+            {
+                let (name, word) = if is_old { (&mut clause.old, "OLD") } else { (&mut clause.new, "NEW") };
+                if name.replace(alias).is_some() {
+                    return Err(SqlError::syntax(format!("{word} cannot be specified multiple times")));
+                }
+            }
+            Ok(Returning { items: grammar.list(Self::select_item)?, ..clause })
+        })
+    }
+
+    /// `{OLD | NEW} AS alias`, and whether it is OLD.
+    fn row_alias(&mut self) -> Result<(bool, Ident)> {
+        let Some(is_old) = self.choose([("old as", true), ("new as", false)]) else { return self.unexpected() };
+        Ok((is_old, self.name()?))
     }
 }

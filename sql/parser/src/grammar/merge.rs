@@ -29,29 +29,31 @@ impl Grammar<'_, '_> {
             is_only,
             alias,
             command: Command::Merge(Box::new(Merge { source, on, clauses })),
-            returning: None,
+            returning: self.returning()?,
         })
     }
 
-    /// `WHEN [NOT] MATCHED [AND condition] THEN action`.
+    /// `WHEN [NOT] MATCHED [BY {SOURCE | TARGET}] [AND condition] THEN action`.
     fn merge_clause(&mut self) -> Result<MergeClause> {
         self.expect("when")?;
         let is_matched = !self.take("not");
         self.expect("matched")?;
+        let has_source = is_matched || self.choose([("by source", false), ("by target", true)]).unwrap_or(true);
+        let has_target = is_matched || !has_source;
         let condition = self.behind("and", Self::expression)?;
 
         self.expect("then")?;
         let action = match self.peek() {
             "do" => self.expect("do nothing").map(|()| MergeAction::DoNothing)?,
-            "update" if is_matched => {
+            "update" if has_target => {
                 self.expect("update set")?;
                 MergeAction::Update(self.list(Self::assignment)?)
             }
-            _ if is_matched && self.take("delete") => MergeAction::Delete,
-            _ if !is_matched && self.take("insert") => self.merge_insert()?,
+            _ if has_target && self.take("delete") => MergeAction::Delete,
+            _ if !has_target && self.take("insert") => self.merge_insert()?,
             _ => return self.unexpected(),
         };
-        Ok(MergeClause { is_matched, condition, action })
+        Ok(MergeClause { has_target, has_source, condition, action })
     }
 
     /// `[(column, …)] [OVERRIDING {SYSTEM | USER} VALUE] {VALUES (value, …) | DEFAULT VALUES}`.

@@ -5,6 +5,7 @@
 //!   term: SELECT … | VALUES … | TABLE t | (query)
 //! ```
 
+use crate::annotations::BYTEWISE;
 use sql_context::names::is_bare_label;
 use sql_error::{SqlError, code};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
@@ -278,13 +279,20 @@ impl Grammar<'_, '_> {
     /// `expression [ASC | DESC | USING operator] [NULLS {FIRST | LAST}]`.
     pub(super) fn sort_key(&mut self) -> Result<OrderByExpr> {
         let expr = self.expression()?;
-        let asc = match self.behind("using", Self::operator_name)?.and_then(|mut name| name.pop()).as_deref() {
-            Some("<") => Some(true),
-            Some(">") => Some(false),
+        let operator = self.behind("using", Self::operator_name)?.and_then(|mut name| name.pop());
+        let asc = match operator.as_deref() {
+            Some("<" | "~<~") => Some(true),
+            Some(">" | "~>~") => Some(false),
+            Some(other @ ("=" | "<>" | "<=" | ">=" | "~<=~" | "~>=~")) => {
+                let message = format!("operator {other} is not a valid ordering operator");
+                return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message)
+                    .hint("Ordering operators must be \"<\" or \">\" members of btree operator families."));
+            }
             Some(other) => return Err(SqlError::unsupported(format!("ORDER BY … USING {other}"))),
             None => self.parser.parse_asc_desc(),
         };
-        Ok(self.with_nulls(expr, asc))
+        let with_fill = operator.filter(|name| name.starts_with('~')).map(|_| BYTEWISE);
+        Ok(OrderByExpr { with_fill, ..self.with_nulls(expr, asc) })
     }
 
     /// A key of an order, with the `[NULLS {FIRST | LAST}]` that comes next.
@@ -386,6 +394,11 @@ fn merged(mut outer: Box<Query>) -> Box<Query> {
         (own, other) => *own = own.take().or(other),
     }
     if let SetExpr::Query(inner) = *outer.body { inner } else { outer }
+}
+
+/// `SELECT value`.
+pub fn select_value(value: Expr) -> Box<Query> {
+    query_of(None, Box::new(SetExpr::Select(select_of(vec![SelectItem::UnnamedExpr(value)], Vec::new()))))
 }
 
 /// The query that gives these columns of a table, or all of them: what `TABLE name` and `COPY name (columns) TO` stand for.

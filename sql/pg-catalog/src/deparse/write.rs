@@ -24,7 +24,7 @@ pub(super) fn statement(outer: Scope<'_>, write: &Write) -> String {
             format!("{}{word} {}", scope.line(3), comma_separated(ranges.iter().map(|id| from::item(scope, *id))))
         }
     };
-    let mut text = match &write.action {
+    let text = match &write.action {
         WriteAction::Insert(rows) => {
             let conflict = rows.conflict.as_ref().map(|clause| conflict(scope, clause, write.target));
             format!(" INSERT INTO {target}{}{}", insertion(scope, rows), conflict.unwrap_or_default())
@@ -41,11 +41,24 @@ pub(super) fn statement(outer: Scope<'_>, write: &Write) -> String {
         }
     };
 
-    if let Some(items) = &write.returning {
-        let items = Vec::from_iter(items.iter().map(|(name, value)| returned(scope, name, *value)));
-        text += &format!("{}RETURNING {}", scope.line(2), items.join(&format!(",{}", scope.line(4))));
-    }
-    text
+    text + &returning(scope, write)
+}
+
+fn returning(outer: Scope<'_>, write: &Write) -> String {
+    let Some(items) = &write.returning else { return String::new() };
+    let versions = Vec::from_iter(write.old.into_iter().chain(write.new));
+    let names = outer.names.nested(outer.tree, &outer.context.catalog, &versions);
+    let scope = Scope { names: &names, ..outer };
+
+    let aliases = [(write.old, "OLD"), (write.new, "NEW")].into_iter().filter_map(|(range, word)| {
+        let name = &names.entry(range?).name;
+        (*name != word.to_lowercase()).then(|| format!("{word} AS {}", quote_identifier(name)))
+    });
+    let aliases = comma_separated(aliases);
+    let with = if aliases.is_empty() { aliases } else { format!("WITH ({aliases}) ") };
+
+    let items = Vec::from_iter(items.iter().map(|(name, value)| returned(scope, name, *value)));
+    format!("{}RETURNING {with}{}", scope.line(2), items.join(&format!(",{}", scope.line(4))))
 }
 
 fn target(scope: Scope<'_>, write: &Write) -> String {
@@ -156,5 +169,10 @@ fn when_clause(scope: Scope<'_>, own: &WhenClause) -> String {
         Some(WriteAction::Merge(_)) | None => "DO NOTHING".to_owned(),
     };
     let condition = clause(scope, "  AND", own.condition);
-    format!("{}WHEN {}MATCHED{condition}{}THEN {action}", scope.line(3), when(!own.is_matched, "NOT "), scope.line(4))
+    let kind = match own {
+        WhenClause { lacks_source: true, .. } => "NOT MATCHED BY SOURCE",
+        WhenClause { has_target: true, .. } => "MATCHED",
+        _ => "NOT MATCHED",
+    };
+    format!("{}WHEN {kind}{condition}{}THEN {action}", scope.line(3), scope.line(4))
 }

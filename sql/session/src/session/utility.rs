@@ -5,6 +5,7 @@ mod bottlenecks;
 mod cluster;
 mod connections;
 mod create_as;
+mod execute_arguments;
 pub(super) mod explain;
 mod explain_logical;
 mod jobs;
@@ -19,16 +20,13 @@ mod unavailable;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::Traits;
-use sql_bind::{Binder, find_type, normalize};
+use sql_bind::{find_type, normalize};
 use sql_context::Column;
 use sql_error::{RetryScope, SqlError, code};
-use sql_execute::executor::project;
 use sql_parser::{Execute, Set, Statement, StatementKind};
-use sql_plan::Projection;
 use sql_schema::{dotted_name, setting_text, setting_value};
 use sql_types::{Datum, PgType};
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast;
 
 use super::conflict::of_whole_transaction;
 use super::plan::{Purpose, is_missing};
@@ -275,40 +273,6 @@ impl Session {
 
         self.hold_settings()?;
         done("SET")
-    }
-
-    async fn execute_arguments(
-        &mut self,
-        statement: &Statement,
-        prepared: &Prepared,
-        arguments: &[Expr],
-    ) -> Result<Vec<Datum>, SqlError> {
-        if arguments.len() != prepared.params.len() {
-            return Err(SqlError::syntax("wrong number of parameters for prepared statement").detail(format!(
-                "Expected {} parameters but got {}.",
-                prepared.params.len(),
-                arguments.len()
-            )));
-        }
-        let running = self.running(Arc::from([]));
-        let mut values = Vec::with_capacity(arguments.len());
-        for (argument, ty) in arguments.iter().zip(&prepared.params) {
-            let projection = {
-                let mut binder = Binder::of_statement(running.functions(), statement, &[]);
-                let value = binder.bind(argument)?;
-                let ty = running.catalog.user_types().resolve(&(*ty).into())?;
-                let value = binder.exprs.assign_to(value, &ty, || format!("parameter ${}", values.len() + 1))?;
-
-                // Sizes, sequences and the clock need the executor. Subqueries and routines are not supported here.
-                if !value.traits.has(Traits::WAITS) || value.traits.has(Traits::SUBQUERY | Traits::SEES_WRITES) {
-                    values.push(value.eval(&running.eval_context())?);
-                    continue;
-                }
-                Projection::new(Vec::new(), vec![value], &binder.exprs.columns)
-            };
-            values.extend(project(&projection, &running, vec![Vec::new()]).await?.into_iter().flatten());
-        }
-        Ok(values)
     }
 
     /// The rows of a query that is part of the statement in hand.

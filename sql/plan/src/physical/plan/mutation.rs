@@ -31,6 +31,8 @@ pub struct Mutation {
     pub is_row_by_row: bool,
     /// Whether there is a RETURNING clause.
     pub returns_rows: bool,
+    /// The number of values in each of those: the written row, then the other inputs of RETURNING.
+    pub returned_width: usize,
 }
 
 /// The command of a [`Mutation`].
