@@ -11,13 +11,11 @@ use parking_lot::Mutex;
 use sql_error::{RetryScope, SqlError};
 use sql_types::PgType;
 
+use crate::snapshot::LARGE_OBJECT_SCHEMA;
 use crate::{
     Catalog, CatalogManager, ColumnDescriptor, Descriptor, FIRST_INDEX_ID, FIRST_USER_ID, IndexColumn, IndexDescriptor,
     JobLocks, RelationRef, SUPERUSER_OID, SchemaDescriptor, Table, TableDescriptor, keys,
 };
-
-/// The name of the hidden schema. Users cannot create a schema with this prefix.
-pub(crate) const LARGE_OBJECT_SCHEMA: &str = "pg_large_objects";
 
 /// The number of OIDs that a node reserves at a time.
 const RESERVED_IDS: u32 = 64;

@@ -41,6 +41,9 @@ use super::{
 use crate::dependency::{Graph, table_edges};
 use names::Names;
 
+/// The name of the hidden schema of large objects. Users cannot create one with this prefix.
+pub(crate) const LARGE_OBJECT_SCHEMA: &str = "pg_large_objects";
+
 /// Every role, every database and all that is in it, as of one catalog version. Never changes; a transaction that alters the
 /// catalog works on a copy of its own.
 #[derive(Clone, Debug, Default)]
@@ -209,7 +212,7 @@ impl Catalog {
 
     /// The OID of the hidden schema that has a database's large objects.
     pub(crate) fn large_object_schema(&self, database_id: u32) -> Option<u32> {
-        self.schema_names.find(database_id, crate::large_objects::LARGE_OBJECT_SCHEMA)
+        self.schema_names.find(database_id, LARGE_OBJECT_SCHEMA)
     }
 
     /// The schema with that OID.
