@@ -19,20 +19,12 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use txn::{Expiration, Timestamp};
 
+use crate::SequenceDescriptor;
 use crate::mutation::{self, Mutant};
 use crate::sequence_counter::value_ending_at;
-use crate::{Catalog, SequenceDescriptor};
 
 /// Prefetched blocks grow until one lasts this long, which is many round trips between regions.
 const BLOCK_LIFETIME: std::time::Duration = std::time::Duration::from_secs(5);
-
-impl Catalog {
-    /// Whether a schema's sequences use blocks by default, because their counters may be in another region.
-    pub fn prefers_sequence_blocks(&self, schema_id: u32) -> bool {
-        let database = self.schema_by_id(schema_id).and_then(|schema| self.database_by_id(schema.database_id));
-        !self.is_temporary(schema_id) && database.is_some_and(|database| database.regions.is_some())
-    }
-}
 
 /// The conditions under which a block is reserved or used.
 #[derive(Clone, Debug)]

@@ -9,6 +9,14 @@ use super::CatalogManager;
 use crate::sequence_cache::BlockLease;
 use crate::{Catalog, SequenceDescriptor, keys, store};
 
+impl Catalog {
+    /// Whether a schema's sequences use blocks by default, because their counters may be in another region.
+    pub fn prefers_sequence_blocks(&self, schema_id: u32) -> bool {
+        let database = self.schema_by_id(schema_id).and_then(|schema| self.database_by_id(schema.database_id));
+        !self.is_temporary(schema_id) && database.is_some_and(|database| database.regions.is_some())
+    }
+}
+
 impl CatalogManager {
     /// A sequence's definition for a transaction that sees `pinned`, and the current conditions for its blocks. Sequences
     /// are not transactional, so the newest definition counts unless the transaction has its own. Sends nothing while

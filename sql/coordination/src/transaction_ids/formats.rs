@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn transaction_ids() {
     let mut golden = golden::open!("transaction_ids");
-    golden.json("Checkpoint", Checkpoint { first: 1, horizon: 2, progress: Progress { end: 9, running: vec![4, 7] } });
+    let progress = golden.json("Progress", Progress { end: 9, running: vec![4, 7] });
+    golden.json("Checkpoint", Checkpoint { first: 1, horizon: 2, progress });
     golden.json("Claims", Claims { running: [4, 7].into(), drawing_above: Some(8) });
     for outcome in [Outcome::Committed, Outcome::Aborted, Outcome::Abandoned] {
         golden.bytes(&format!("{outcome:?}"), outcome.encode());
