@@ -7,14 +7,14 @@ use bytes::Bytes;
 use clock::{Hlc, Random, Tasks, Timestamp};
 use kv_types::api::{
     BatchHeader, BatchResponse, ClearSpan, Export, Exported, Increment, KvError, Request, RequestKind, ResponseKind,
-    Sampled, Sampling, Scan, Sender, Span, TxnId, TxnMeta,
+    Sampled, Sampling, Scan, Sender, Span,
 };
 use kv_types::version::Feature;
 use shortcuts::Shortcut;
 
 use crate::gateway::Gateway;
 use crate::heartbeat::Heartbeats;
-use crate::{Error, LeafInput, Settings, SharedCounts, Transaction, TxnOptions, audit};
+use crate::{Error, LeafInput, Settings, SharedCounts, Transaction, TxnOptions};
 
 /// How long a closed timestamp may take to get to a follower: two intervals of its asking, a write under way, and the way there.
 const CLOSED_TIMESTAMP_TRAVEL: Duration = Duration::from_millis(800);
@@ -55,36 +55,7 @@ impl Database {
     /// # Errors
     /// [`Error::Clock`]; [`Error::AsOfFuture`] when `as_of` lies above the clock.
     pub fn begin(&self, options: TxnOptions) -> Result<Arc<Transaction>, Error> {
-        let now = self.gateway.hlc.now()?;
-        let read_timestamp = match options.as_of {
-            Some(wanted) if wanted > now => return Err(Error::AsOfFuture { wanted, now }),
-            Some(wanted) => wanted,
-            None => now,
-        };
-        let uncertainty_limit = match options.as_of {
-            Some(_) => read_timestamp,
-            None => self.gateway.hlc.uncertainty_limit().max(read_timestamp),
-        };
-        let meta = TxnMeta {
-            id: TxnId::from_random(self.gateway.random.next_u128()),
-            anchor: Bytes::new(),
-            epoch: 0,
-            priority: options.priority,
-            read_timestamp,
-            write_timestamp: read_timestamp,
-            uncertainty_limit,
-            begin_timestamp: now,
-            relaxed: options.relaxed,
-            sequence: 0,
-            gateway: self.gateway.node_id,
-            ignored: Vec::new(),
-            held_since: None,
-            isolation: options.isolation as i32,
-        };
-        if options.as_of.is_none() {
-            audit::began(&meta);
-        }
-        Ok(Transaction::begin(self.gateway.clone(), meta, options))
+        Transaction::start(self.gateway.clone(), options)
     }
 
     /// Begins a transaction that reads for another, of any node: see [`Transaction::delegate`].

@@ -49,6 +49,7 @@ mod rivals;
 mod rollback;
 mod savepoint;
 mod send;
+mod start;
 mod trace;
 mod write;
 

@@ -20,7 +20,7 @@ use super::{Phase, Transaction, TxnOptions};
 use crate::buffer::Condition;
 use crate::gateway::Gateway;
 use crate::mutation::{self, Mutant};
-use crate::{Conflict, Database, Error};
+use crate::{Conflict, Error};
 
 /// How long a rollback waits for its outcome to be written. The write goes on after that.
 const ROLLBACK_WAIT: Duration = Duration::from_secs(1);
@@ -136,7 +136,7 @@ fn write_alone(
     Box::pin(async move {
         let lock_timeout = Some(gateway.settings.request_timeout);
         // No commit wait: a snapshot that misses this outcome only counts the transaction as running a little longer.
-        let writer = Database { gateway }.begin(TxnOptions { relaxed: true, lock_timeout, ..TxnOptions::default() })?;
+        let writer = Transaction::start(gateway, TxnOptions { relaxed: true, lock_timeout, ..TxnOptions::default() })?;
         writer.insert_outcome(key, outcome)?;
         writer.commit().await.map(drop)
     })
