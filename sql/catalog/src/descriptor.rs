@@ -1,7 +1,7 @@
 //! What the catalog says of each object, as it is stored (JSON, so that older and newer nodes may add fields).
 
 use kv_types::zone::ZoneOptions;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use sql_context::names::is_named;
 use sql_types::Type;
 
@@ -40,6 +40,7 @@ mod stored_definitions;
 mod trigger;
 mod tuning;
 mod user_type;
+mod variant;
 mod view;
 mod visit;
 
@@ -77,6 +78,7 @@ pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use trigger::{Command, ConstraintTrigger, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use tuning::ColumnTuning;
 pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, RangeDefinition, TypeDefinition, TypeDescriptor};
+pub use variant::Variant;
 pub use view::{Abbreviation, BaseRelation, Dependency, Updatability, ViewDefinition};
 pub use visit::{IdKind, VisitIds, Visitor};
 
@@ -117,81 +119,6 @@ pub enum Descriptor {
     /// A cast. It is stored as a routine.
     #[serde(skip)]
     Cast(CastDescriptor),
-}
-
-/// The type in one variant of [`Descriptor`].
-pub trait Variant: CatalogObject + 'static {
-    /// The name of the variant.
-    const NAME: &'static str;
-
-    /// The object in a descriptor, if it has this type.
-    fn of(descriptor: &Descriptor) -> Option<&Self>;
-}
-
-/// Connects the variants of [`Descriptor`] to the object model.
-macro_rules! variants {
-    ($($variant:ident($ty:ty)),* $(,)?) => {
-        impl Descriptor {
-            fn object(&self) -> &dyn CatalogObject {
-                match self {
-                    $(Descriptor::$variant(object) => { let object: &$ty = object; object })*
-                }
-            }
-
-            fn object_mut(&mut self) -> &mut dyn CatalogObject {
-                match self {
-                    $(Descriptor::$variant(object) => { let object: &mut $ty = object; object })*
-                }
-            }
-
-            /// Its [`Variant::NAME`].
-            pub(crate) fn variant(&self) -> &'static str {
-                match self {
-                    $(Descriptor::$variant(_) => <$ty>::NAME,)*
-                }
-            }
-        }
-
-        $(impl Variant for $ty {
-            const NAME: &'static str = stringify!($variant);
-
-            fn of(descriptor: &Descriptor) -> Option<&Self> {
-                let Descriptor::$variant(object) = descriptor else { return None };
-                let object: &$ty = object;
-                Some(object)
-            }
-        })*
-    };
-}
-
-variants! {
-    Database(DatabaseDescriptor),
-    Schema(SchemaDescriptor),
-    Table(TableDescriptor),
-    Sequence(SequenceDescriptor),
-    Type(TypeDescriptor),
-    Object(SchemaObject),
-    Role(RoleDescriptor),
-    Routine(RoutineDescriptor),
-    Extension(ExtensionDescriptor),
-    Cast(CastDescriptor),
-    EventTrigger(EventTriggerDescriptor),
-}
-
-impl Serialize for Descriptor {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            Descriptor::Cast(cast) => Descriptor::serialize(&Descriptor::Routine(cast.encode()), serializer),
-            other => Descriptor::serialize(other, serializer),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Descriptor {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let stored = Descriptor::deserialize(deserializer)?;
-        Ok(RoutineDescriptor::of(&stored).and_then(CastDescriptor::decode).map_or(stored, Descriptor::Cast))
-    }
 }
 
 /// A database.
