@@ -90,7 +90,9 @@ impl Binder<'_> {
 
         match tree[id].body {
             Body::SetOperation { operator: SetOperator::Union, is_all, left, right }
-                if is_recursive && tree.reads_cte([Part::Query(right)], &cte.name) =>
+                if is_recursive
+                    && tree.reads_cte([Part::Query(right)], &cte.name)
+                    && tree[id].with.iter().all(|own| own.name != cte.name) =>
             {
                 self.scoped_with(|binder| {
                     let own = binder.named.len();

@@ -77,7 +77,13 @@ impl<'a> Resolver<'a> {
         }
         let rows = match &*query.body {
             SetExpr::SetOperation { left, op: ast::SetOperator::Union, set_quantifier, right }
-                if is_recursive && mentions(&**right, &name) =>
+                if is_recursive
+                    && mentions(&**right, &name)
+                    && query
+                        .with
+                        .iter()
+                        .flat_map(|with| &with.cte_tables)
+                        .all(|own| normalize(&own.alias.name) != name) =>
             {
                 refuse_any(&[(!is_bare(query), "ORDER BY, LIMIT or a lock in a recursive query")])?;
                 let terms =
