@@ -216,6 +216,9 @@ pub trait Admin: Send + Sync + 'static {
     /// The cluster version whose features this node may use.
     fn cluster_version(&self) -> ClusterVersion;
 
+    /// The format of this node's store. Every member has persisted a version before any node uses its features.
+    fn store_version(&self) -> ClusterVersion;
+
     /// Checks that a feature may be used.
     ///
     /// # Errors
@@ -454,6 +457,10 @@ impl Admin for Shared {
 
     fn cluster_version(&self) -> ClusterVersion {
         self.registry.gates().active()
+    }
+
+    fn store_version(&self) -> ClusterVersion {
+        self.registry.gates().store_version()
     }
 
     fn require(&self, feature: Feature) -> Result<(), FeatureGated> {

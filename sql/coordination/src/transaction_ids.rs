@@ -86,22 +86,23 @@ impl TransactionIds {
         transaction: &Arc<Transaction>,
         keep: impl FnOnce(u64) -> bool,
     ) -> Result<(), SqlError> {
-        let has_outcomes = self.peers.network.require(OUTCOMES).is_ok();
-        if has_outcomes {
+        let is_gate_open = self.peers.network.require(OUTCOMES).is_ok();
+        if is_gate_open {
             self.first_number().await?;
         }
 
         let _drawing = self.claims.begin_draw();
         let number = self.database.draw(transaction_number_key(), 1, RESERVE_MAX).await?.cast_unsigned();
         if keep(id_of(number)) {
-            let owner = match has_outcomes {
+            // Asked after the draw: a node whose gate has opened first expects an outcome for every later number.
+            let owner = match is_gate_open || self.peers.network.is_fenced(OUTCOMES) {
                 true => transaction.set_outcome_key(transaction_outcome_key(number)),
                 false => Arc::downgrade(transaction),
             };
             self.claims.add(number, owner);
         }
 
-        if has_outcomes && number.is_multiple_of(CHECKPOINT_INTERVAL) {
+        if is_gate_open && number.is_multiple_of(CHECKPOINT_INTERVAL) {
             let ids = self.clone();
             self.database.tasks().spawn("checkpoint transaction IDs", async move {
                 if let Ok(Err(error)) = tokio::time::timeout(SEARCH_TIMEOUT, ids.write_checkpoint()).await {

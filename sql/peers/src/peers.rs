@@ -111,6 +111,11 @@ pub trait PeerNetwork: Send + Sync + 'static {
     /// 0A000, saying what the upgrade is waiting for.
     fn require(&self, feature: kv_types::version::Feature) -> Result<(), SqlError>;
 
+    /// Whether finalization has passed the fence of a feature's version. Another node's gate may then be open already.
+    fn is_fenced(&self, _feature: kv_types::version::Feature) -> bool {
+        true
+    }
+
     /// Says who answers the other nodes. Only the first call counts.
     fn set_peer_handler(&self, handler: PeerHandler);
 

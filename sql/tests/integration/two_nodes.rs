@@ -16,6 +16,7 @@ mod round_trips;
 mod sessions;
 mod statistics;
 mod table_locks;
+mod transaction_ids;
 
 use crate::support::{in_runtime, run, session, two_nodes};
 

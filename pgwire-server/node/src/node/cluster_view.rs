@@ -102,6 +102,10 @@ impl PeerNetwork for View {
         Ok(self.admin()?.require(feature)?)
     }
 
+    fn is_fenced(&self, feature: Feature) -> bool {
+        self.0.upgrade().is_some_and(|admin| admin.store_version() >= feature.since)
+    }
+
     async fn range_sizes(&self, span: Span) -> Result<Vec<(Span, u64)>, SqlError> {
         let ranges = self.ranges(span.start, span.end).await?.into_iter();
         Ok(ranges.filter_map(|RangeView { start, end, bytes, .. }| Some((Span { start, end }, bytes?))).collect())
