@@ -75,6 +75,8 @@ pub struct ExprBuilder<'a> {
     pub uses_advisory_locks: bool,
     /// Whether a size function is called, which may read any table.
     pub measures_relations: bool,
+    /// Whether the system column `xmin` has been named so far.
+    pub(crate) reads_xmin: bool,
     /// How many levels views and inlined functions may add to the statement's own.
     pub view_levels: usize,
     /// The current clause of each enclosing query, the innermost last. Never empty.
@@ -123,6 +125,7 @@ impl<'a> ExprBuilder<'a> {
             changes_settings: false,
             uses_advisory_locks: false,
             measures_relations: false,
+            reads_xmin: false,
             view_levels: 0,
             clauses: vec![Clause::default()],
             rights,

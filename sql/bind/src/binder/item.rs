@@ -71,6 +71,7 @@ impl Binder<'_> {
             NodeKind::WholeRow(range) => self.range_item(tree, *range).map(|item| self.whole_row(item)),
             NodeKind::SystemColumn(_, name) if name == "xmax" => return self.xmax(),
             NodeKind::SystemColumn(range, name) => {
+                self.exprs.reads_xmin |= name == "xmin";
                 let item = self.range_item(tree, *range).ok_or_else(|| missing("relation"))?;
                 let absent = || SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
                 let value = self.system_column(item, name).ok_or_else(absent)?;

@@ -185,6 +185,7 @@ impl Binder<'_> {
         self.locks_rows = self.locks_rows.or(inner.locks_rows);
         self.exprs.uses_advisory_locks |= inner.exprs.uses_advisory_locks;
         self.exprs.measures_relations |= inner.exprs.measures_relations;
+        self.exprs.reads_xmin |= inner.exprs.reads_xmin;
         self.exprs.calls_routines |= inner.exprs.calls_routines;
         self.exprs.changes_settings |= inner.exprs.changes_settings;
         self.exprs.view_levels = self.exprs.view_levels.max(inner.exprs.view_levels);

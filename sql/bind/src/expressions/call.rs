@@ -99,7 +99,7 @@ impl ExprBuilder<'_> {
                 self.call("to_char", vec![now, string("Dy Mon DD HH24:MI:SS.US YYYY TZ")])
             }
 
-            ("age", [id]) if id.ty.base == PgType::Xid => Ok(age(args.remove(0))),
+            ("age", [id]) if id.ty.base == PgType::Xid => Ok(age(self, args.remove(0))),
             ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if let Some(declared) = self.declared_row_type(&only.ty) => {
                 let row = self.coerce(only.clone(), declared)?;
@@ -365,8 +365,25 @@ pub(crate) fn built_in_accepts(name: &str, types: &[Type], has_names: bool) -> b
 }
 
 /// `age(xid)`. That of `xmin` is refused only for an actual row, so that migrations of empty tables work.
-fn age(id: Expr) -> Expr {
-    let is_hash = matches!(&id.op, Op::Call(function) if function.name == sql_functions::XMIN_OF);
+///
+/// Once a statement has named `xmin`, any `xid` that a subquery, view or CTE computes is taken for it.
+fn age(exprs: &ExprBuilder<'_>, id: Expr) -> Expr {
+    let is_stored = |column: usize| {
+        let origin = exprs.columns.get(column).and_then(|info| info.origin.as_ref());
+        origin.is_some_and(|(table, _)| !table.is_plain_view())
+    };
+
+    let mut is_hash = false;
+    id.walk(&mut |part| {
+        let may_be_xmin = exprs.reads_xmin && part.ty.base == PgType::Xid;
+        is_hash |= match &part.op {
+            Op::Call(function) => function.name == sql_functions::XMIN_OF,
+            Op::Column(column) => may_be_xmin && !is_stored(*column),
+            Op::Subquery(_) => may_be_xmin,
+            _ => false,
+        };
+    });
+
     let function = if is_hash { TransactionFunction::RowAge } else { TransactionFunction::Age };
     Expr::new(Op::Effect(Effect::Transaction(function)), vec![id], PgType::Int4)
 }

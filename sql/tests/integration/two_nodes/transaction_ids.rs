@@ -1,4 +1,4 @@
-//! Transaction IDs while an upgrade is being finalized.
+//! Transaction IDs where PostgreSQL cannot be compared: during finalization, and beside a row's `xmin`.
 
 use crate::support::{CLOSED_GATE, in_runtime, run, session, two_nodes};
 
@@ -15,5 +15,27 @@ fn a_node_whose_gate_opens_late_records_its_commits() {
         let rows = run(&mut early, "SELECT txid_status(id) FROM t").await.expect("read");
         assert_eq!(rows[0][0].as_str(), Some("committed"));
         CLOSED_GATE.set(None);
+    });
+}
+
+#[test]
+fn the_age_of_xmin_is_refused_wherever_it_comes_from() {
+    in_runtime(async {
+        let [one, _two] = two_nodes().await;
+        let mut client = session(&one).await;
+        let schema = "CREATE TABLE t (x xid); INSERT INTO t VALUES ('3'); CREATE VIEW v AS SELECT xmin AS y FROM t";
+        run(&mut client, schema).await.expect("created");
+
+        for query in [
+            "SELECT age(y) FROM (SELECT xmin AS y FROM t LIMIT 1) s",
+            "WITH c AS MATERIALIZED (SELECT xmin AS y FROM t) SELECT age(y) FROM c",
+            "SELECT age(y) FROM v",
+            "SELECT age((SELECT xmin FROM t))",
+            "SELECT age(coalesce(xmin, x)) FROM t",
+            "SELECT age(b.xmin) FROM t a LEFT JOIN t b ON true",
+        ] {
+            assert_eq!(run(&mut client, query).await.expect_err(query).code, "0A000", "{query}");
+        }
+        run(&mut client, "SELECT xmin, age(x) FROM t").await.expect("a stored ID has an age");
     });
 }
