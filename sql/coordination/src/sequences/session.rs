@@ -34,7 +34,7 @@ struct Drawn {
     /// Values reserved for a batch, by sequence. They are revoked like those of the node.
     ready: BTreeMap<u32, VecDeque<Block>>,
     values: LastValues,
-    /// How often the session has drawn from a `CACHE 1` sequence.
+    /// How often the session has drawn from a `CACHE 1` sequence, or read its state.
     uncached_draws: u32,
     /// Set during EXPLAIN ANALYZE.
     trace: Option<txn::RegionTrace>,
@@ -98,7 +98,7 @@ impl SessionSequences {
         self.state.lock().ready.retain(|_, blocks| blocks.front().is_some_and(|block| block.sequence.cache != 1));
     }
 
-    /// A counter that changes whenever the session draws from a `CACHE 1` sequence.
+    /// A counter that changes whenever the session draws from a `CACHE 1` sequence, or reads its state.
     pub fn uncached_draws(&self) -> u32 {
         self.state.lock().uncached_draws
     }
@@ -198,6 +198,18 @@ impl SessionSequences {
             state.returned(sequence.id, value);
         }
         Ok(value)
+    }
+
+    /// `last_value` and `is_called`. It counts among the [draws](Self::uncached_draws), because it would show values
+    /// that are reserved for later rows.
+    ///
+    /// # Errors
+    /// As [`NodeSequences::state`].
+    pub async fn read(&self, catalog: &Catalog, sequence: &Arc<SequenceDescriptor>) -> Result<SequenceState, SqlError> {
+        let read = self.node.state(catalog, sequence).await?;
+        let mut state = self.state.lock();
+        state.uncached_draws = state.uncached_draws.wrapping_add(u32::from(sequence.cache == 1));
+        Ok(read)
     }
 
     /// Whether the values that it returns can be [given back](Self::give_back).

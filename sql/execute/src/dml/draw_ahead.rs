@@ -1,7 +1,7 @@
 //! Batches the `nextval` calls of column defaults while rows are inserted one at a time, as they are with triggers.
 //!
 //! It starts only after some rows, and only if nothing but those defaults has drawn ordered values. So a trigger that
-//! takes a lock and then draws an ID still gets a value from after the lock.
+//! takes a lock and then draws an ID still gets a value from after the lock, and one that reads `last_value` sees its row's.
 
 use shortcuts::Shortcut;
 use sql_error::SqlError;

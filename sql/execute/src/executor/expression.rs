@@ -376,7 +376,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
         Effect::Statistic(_) => unreachable!("the execution caches the counters"),
         Effect::SetSeed => return set_seed(running, &args[0]),
         Effect::SequenceLastValue => {
-            match Box::pin(sequences.node.state(&running.catalog, running.sequence(number(0) as u32)?)).await? {
+            match Box::pin(sequences.read(&running.catalog, running.sequence(number(0) as u32)?)).await? {
                 state if !state.is_called => return Ok(Datum::Null),
                 state => state.last_value,
             }

@@ -99,7 +99,7 @@ impl<'p> Execution<'p> {
         let state = match self.sequence_row.take() {
             Some((id, read_for, state)) if id == sequence.id && read_for != column => state,
             _ => {
-                let state = running.sequences.node.state(&running.catalog, sequence).await?;
+                let state = running.sequences.read(&running.catalog, sequence).await?;
                 self.sequence_row =
                     Some((sequence.id, column, state)).filter(|_| !self.plan.traits.has(Traits::EFFECTS));
                 state
