@@ -6,6 +6,8 @@
 //!
 //! Source: the PostgreSQL 15 and 18 manuals on these statements.
 
+use std::collections::BTreeSet;
+
 use kv_types::version::Feature;
 use sql_catalog::{CatalogPart, DATABASE_OWNER_OID, Descriptor, Membership, RoleDescriptor, SUPERUSER_OID};
 use sql_context::PostgresVersion;
@@ -158,6 +160,13 @@ impl Grant<'_> {
         let own = member.memberships.iter().position(|of| self.is_own(ddl, of));
         let known = own.or_else(|| member.memberships.iter().position(is_plain).filter(|_| !self.is_per_grantor));
 
+        // REVOKE could not remove a cycle of grants, because each would justify the next.
+        let records_grantor = self.is_per_grantor || known.is_none();
+        if records_grantor && self.options.admin == Some(true) && self.grantor_depends_on(ddl, member.id) {
+            let message = "ADMIN option cannot be granted back to your own grantor";
+            return Err(SqlError::new(code::INVALID_GRANT_OPERATION, message));
+        }
+
         if let Some(at) = known {
             let (old, mut new) = (member.memberships[at], self.with_options(member.memberships[at]));
             let effect = |of: &Membership| (of.is_admin, member.inherits_by(of), of.forbids_set);
@@ -178,13 +187,28 @@ impl Grant<'_> {
         ddl.put_descriptor(Descriptor::Role(member)).await
     }
 
+    /// Whether the grantor has ADMIN OPTION only through a role, however indirectly.
+    fn grantor_depends_on(&self, ddl: &Ddl<'_>, role: u32) -> bool {
+        let catalog = ddl.catalog();
+        let first = catalog.grantor_of_record(&Membership::new(self.role.id, self.grantor));
+        let (mut found, mut todo) = (BTreeSet::new(), vec![first]);
+        while let Some(id) = todo.pop() {
+            if found.insert(id)
+                && id != role
+                && let Some(admin) = catalog.role(id)
+            {
+                let grants = admin.memberships.iter().filter(|of| of.role == self.role.id && of.is_admin);
+                todo.extend(grants.map(|of| catalog.grantor_of_record(of)));
+            }
+        }
+        found.contains(&role) && !found.contains(&SUPERUSER_OID)
+    }
+
     fn check_is_possible(&self, ddl: &Ddl<'_>, member: &RoleDescriptor) -> Result<(), SqlError> {
         let message = if self.role.id == DATABASE_OWNER_OID || member.id == DATABASE_OWNER_OID {
             "role \"pg_database_owner\" cannot have explicit members, nor be a member of any role".to_owned()
         } else if ddl.catalog().memberships_of(self.role.id, 0).contains(&member.id) {
             format!("role \"{}\" is a member of role \"{}\"", self.role.name, member.name)
-        } else if member.id == self.grantor && self.options.admin == Some(true) && member.administers(self.role.id) {
-            "ADMIN option cannot be granted back to your own grantor".to_owned()
         } else {
             return Ok(());
         };
