@@ -95,7 +95,7 @@ fn require_to_administer(ddl: &Ddl<'_>, role: &RoleDescriptor) -> Result<(), Sql
     if role.is_superuser {
         return ddl.roles().require_superuser("alter superusers");
     }
-    if has_attribute(ddl, |own| own.creates_roles) || ddl.catalog().is_admin_of(ddl.roles().id, role.id) {
+    if has_attribute(ddl, |own| own.creates_roles) || usable_admin(ddl, role.id).is_some() {
         return Ok(());
     }
     Err(SqlError::denied(format!("must have admin option on role \"{}\"", role.name)))
@@ -111,14 +111,21 @@ fn require_grantor(ddl: &Ddl<'_>, grantor: u32, role: u32) -> Result<u32, SqlErr
     Ok(grantor)
 }
 
-/// The role whose ADMIN OPTION the current one uses, preferably its own.
-fn best_grantor(ddl: &Ddl<'_>, role: u32) -> u32 {
+/// The role whose ADMIN OPTION the current one uses, preferably its own. It must inherit from that role, or be able to
+/// become it.
+fn usable_admin(ddl: &Ddl<'_>, role: u32) -> Option<u32> {
     let (catalog, roles) = (ddl.catalog(), ddl.roles());
-    if roles.is_superuser {
-        return SUPERUSER_OID;
-    }
     let mut candidates = std::iter::once(roles.id).chain(catalog.memberships_of(roles.id, 0));
-    candidates.find(|id| catalog.role(*id).is_some_and(|admin| admin.administers(role))).unwrap_or(roles.id)
+    candidates.find(|id| {
+        catalog.role(*id).is_some_and(|admin| admin.administers(role))
+            && (roles.has(*id) || catalog.may_become(roles.id, *id, 0))
+    })
+}
+
+/// The grantor of a statement without GRANTED BY.
+fn best_grantor(ddl: &Ddl<'_>, role: u32) -> u32 {
+    let roles = ddl.roles();
+    if roles.is_superuser { SUPERUSER_OID } else { usable_admin(ddl, role).unwrap_or(roles.id) }
 }
 
 /// What a statement says about the memberships in one role.
