@@ -2,6 +2,7 @@
 
 use sql_bind::Binder;
 use sql_bind::dml::default_of;
+use sql_bind::tree::Traits;
 use sql_catalog::Table;
 use sql_context::Row;
 use sql_error::{SqlError, code};
@@ -33,6 +34,13 @@ impl Defaults {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Whether several defaults are volatile, counting those of the `omitted` columns as one. They must be evaluated row
+    /// by row, because one may see what another has done, as `currval` does.
+    pub fn may_interact(&self, omitted: Option<&Projection>) -> bool {
+        let all = self.0.iter().flatten().chain(omitted);
+        all.filter(|default| default.traits.has(Traits::VOLATILE)).count() > 1
     }
 
     /// Fails unless the column at this place has a default.

@@ -322,6 +322,7 @@ impl CopyIn {
         let batch_rows = match is_at_once {
             // A default's routine may read the rows before its own.
             _ if !self.defaults.is_empty() && self.running.routines.is_some() => 1,
+            _ if self.defaults.may_interact(self.new_rows.projection.as_ref()) => 1,
             true => usize::MAX,
             false => self.new_rows.batch_rows(),
         };
