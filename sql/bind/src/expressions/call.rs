@@ -89,8 +89,22 @@ impl ExprBuilder<'_> {
         self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 
+    /// A row's `xmin` is a hash, so a statement that relates it to real transaction IDs would get arbitrary answers.
+    pub(crate) fn refuse_xmin_as_id(&self) -> Result<()> {
+        if self.reads_xmin && self.reads_transactions {
+            return Err(SqlError::unsupported("xmin in a statement that reads a snapshot or a transaction's status")
+                .hint("Store pg_current_xact_id() in a column of type xid8."));
+        }
+        Ok(())
+    }
+
     pub(crate) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         self.require_execute(name, &args)?;
+        if matches!(name, "pg_current_snapshot" | "txid_current_snapshot" | "pg_xact_status" | "txid_status") {
+            self.reads_transactions = true;
+            self.refuse_xmin_as_id()?;
+        }
+
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
             ("coalesce", [_, ..]) => self.coalesce(args),

@@ -212,7 +212,14 @@ impl<'a> Resolver<'a> {
                 for (key, value) in operands.within_group.into_iter().zip(operands.args) {
                     inputs.extend(self.exprs.unify(vec![key, value], "WITHIN GROUP")?.0);
                 }
+                inputs.extend(operands.filter.clone());
                 operands.filter.into_iter().try_for_each(|filter| self.read_as(filter, &PgType::Bool.into()))?;
+
+                // Calls are equal only if they also agree in these.
+                inputs.push(Expr::constant(Datum::Text(self.exprs.callee_name(&call)?.into()), PgType::Text));
+                inputs.extend(
+                    call.within_group.iter().flat_map(|key| [key.is_descending, key.nulls_first]).map(Expr::boolean),
+                );
 
                 let is_rank = matches!(self.exprs.callee_name(&call)?, "rank" | "dense_rank");
                 self.computed_column_of(

@@ -1,5 +1,6 @@
 //! Expressions of every kind, and casts, arrays and CASE.
 
+use crate::expressions::conditional::Shared;
 use sql_catalog::definition::{CallSyntax, NodeKind, SubqueryKind, Test};
 use sql_error::code;
 use sql_error::stack::level;
@@ -242,13 +243,13 @@ impl<'a> Resolver<'a> {
         let case =
             self.add(NodeKind::Case { has_operand, has_else }, operands, PgType::Unknown, |exprs, _, _, mut args| {
                 let (otherwise, mut args) = (args.pop_if(|_| has_else), args.into_iter());
-                let operand = has_operand.then(|| args.next()).flatten();
+                let (shared, operand) = has_operand.then(|| args.next()).flatten().map(Shared::of).unzip();
 
                 let mut arms = Vec::new();
                 while let Some((test, result)) = args.next().zip(args.next()) {
                     arms.push((exprs.when(operand.as_ref(), test)?, result));
                 }
-                exprs.case(arms, otherwise)
+                Ok(shared.into_iter().fold(exprs.case(arms, otherwise)?, |case, shared| shared.around(case)))
             });
         self.refuse_user_comparisons(&[]).and(case)
     }

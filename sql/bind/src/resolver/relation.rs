@@ -38,7 +38,9 @@ impl<'a> Resolver<'a> {
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
             return fail(code::FEATURE_NOT_SUPPORTED, message);
         }
-        let sample = sample.map(|sample| self.sample(sample)).transpose()?;
+        let siblings = self.scope().items.len();
+        let sample =
+            sample.map(|sample| self.without_items(siblings, |resolver| resolver.sample(sample))).transpose()?;
 
         let name = parts.pop().unwrap_or_default();
         let (kind, item) = match relation {

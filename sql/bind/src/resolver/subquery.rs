@@ -71,7 +71,7 @@ impl<'a> Resolver<'a> {
         let test = self.add(NodeKind::Subquery(kind, id), vec![value], PgType::Bool, |exprs, tree, node, mut args| {
             let values = compared_values(tree, node.args[0], args.remove(0));
             let (_, args) = exprs.quantified_rows(symbol, values, &mut outputs, all)?;
-            Ok(opaque(id.0, args, PgType::Bool))
+            exprs.not_if(all, opaque(id.0, args, PgType::Bool))
         });
         self.refuse_user_comparisons(qualifier).and(test)
     }
@@ -94,7 +94,8 @@ impl<'a> Resolver<'a> {
         let rows = self.add_built(NodeKind::Subquery(SubqueryKind::Array, query), Vec::new(), rows);
         let call = Call::new(Callee::Routine(operator.id), if all { CallSyntax::All } else { CallSyntax::Any });
         self.add(NodeKind::Call(Box::new(call)), vec![value, rows], PgType::Bool, |exprs, _, _, mut args| {
-            Ok(opaque(query.0, exprs.user_test(operator, args.remove(0), element, all)?.into(), PgType::Bool))
+            let test = exprs.user_test(operator, args.remove(0), element, all)?;
+            exprs.not_if(all, opaque(query.0, test.into(), PgType::Bool))
         })
     }
 

@@ -30,6 +30,8 @@ fn the_age_of_xmin_is_refused_wherever_it_comes_from() {
             "SELECT age(y) FROM (SELECT xmin AS y FROM t LIMIT 1) s",
             "WITH c AS MATERIALIZED (SELECT xmin AS y FROM t) SELECT age(y) FROM c",
             "SELECT age(y) FROM v",
+            "SELECT txid_visible_in_snapshot(xmin::text::bigint, txid_current_snapshot()) FROM t",
+            "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint < xmin::text::bigint FROM t",
             "SELECT age((SELECT xmin FROM t))",
             "SELECT age(coalesce(xmin, x)) FROM t",
             "SELECT age(b.xmin) FROM t a LEFT JOIN t b ON true",
