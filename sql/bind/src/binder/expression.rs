@@ -37,6 +37,13 @@ impl Binder<'_> {
                 self.exprs.cast_explicitly(value, node.ty.clone())
             }
             NodeKind::Array => self.array(tree, node, None),
+            NodeKind::Subscripts(_) => {
+                let container = self.expression(tree, node.args[0])?;
+                let mut args =
+                    self.settled(tree, &node.args[1..], container.ty.base.is_array().then_some(PgType::Int4))?;
+                args.insert(0, container);
+                self.exprs.operation(tree, node, args)
+            }
             NodeKind::And => self.connective(tree, Op::And, &node.args),
             NodeKind::Or => self.connective(tree, Op::Or, &node.args),
             NodeKind::Case { has_operand, .. } => self.case(tree, &node.args, *has_operand),
@@ -127,5 +134,15 @@ impl Binder<'_> {
 
         self.tree.last_field = has_same_row(id.0 + 1).then(|| (id, row.clone()));
         self.exprs.field(row, field)
+    }
+
+    /// Expressions whose places all have this type, if they have one.
+    pub(crate) fn settled(&mut self, tree: &Tree, ids: &[NodeId], ty: Option<PgType>) -> Result<Vec<Expr>> {
+        let settled = |id: &NodeId| {
+            let value = self.expression(tree, *id)?;
+            ty.into_iter().for_each(|ty| self.exprs.settle(&value, ty));
+            Ok(value)
+        };
+        ids.iter().map(settled).collect()
     }
 }

@@ -2,6 +2,7 @@
 
 use sql_catalog::definition::{self as def, Call, Tree};
 use sql_error::code;
+use sql_types::PgType;
 
 use super::Binder;
 use super::order::Computed;
@@ -29,7 +30,8 @@ impl Binder<'_> {
             let mut offsets = [None, None];
             if let Some(frame) = window.frame {
                 for (offset, id) in offsets.iter_mut().zip(frame.offsets()) {
-                    let lower = |binder: &mut Self| id.map(|id| binder.expression(tree, id)).transpose();
+                    let ty = (frame.units != def::FrameUnits::Range).then_some(PgType::Int8);
+                    let lower = |binder: &mut Self| Ok(binder.settled(tree, id.as_slice(), ty)?.pop());
                     *offset = binder.in_clause(Clause::Row(frame_clause(frame.units)), lower)?;
                 }
             }

@@ -5,6 +5,7 @@ use sql_catalog::{ColumnDescriptor, Privileges};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
+use sql_types::PgType;
 
 use super::defaults::{default_of, refuse_generated_update};
 use crate::binder::{Binder, Written};
@@ -209,7 +210,8 @@ impl Part {
     ) -> Result<Expr, SqlError> {
         match self {
             Part::Subscripts(id) if let NodeKind::Subscripts(subscripts) = &tree[id].kind => {
-                let brackets = Bracket::list(subscripts, binder.expressions(tree, &tree[id].args[1..])?);
+                let ty = before.ty.base.is_array().then_some(PgType::Int4);
+                let brackets = Bracket::list(subscripts, binder.settled(tree, &tree[id].args[1..], ty)?);
                 binder.exprs.assign_subscripted(before, brackets, value, column)
             }
             Part::Field(mut id) => {

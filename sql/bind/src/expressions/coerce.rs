@@ -92,6 +92,13 @@ impl ExprBuilder<'_> {
         if negated { self.test(Op::Not, vec![condition]) } else { Ok(condition) }
     }
 
+    /// Gives an untyped parameter the type of its place at once, so that a later use in the same expression sees it.
+    pub(crate) fn settle(&mut self, value: &Expr, ty: PgType) {
+        if let (Op::Param(number), PgType::Unknown) = (&value.op, value.ty.base) {
+            self.params.infer(*number, ty);
+        }
+    }
+
     /// Casts a value as far as the context allows.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Calls of functions, and the syntax that stands for calls.
 
 use crate::names::MERGE_ACTION;
-use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, SortKey, SubqueryKind};
+use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, SortKey, SubqueryKind, WindowId};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, Type};
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
@@ -74,6 +74,7 @@ impl<'a> Resolver<'a> {
         }
 
         let mut call = Call { is_distinct, ..Call::new(Callee::BuiltIn(name), notation) };
+        let window = syntax.over.as_ref().map(|over| self.window(&syntax.name, over)).transpose()?;
         let mut values = self.arguments(args, &mut call)?;
 
         let mut operands = CallOperands::default();
@@ -87,7 +88,7 @@ impl<'a> Resolver<'a> {
         match self.json_construct(&syntax.name, &call, &values)? {
             Some(construct) if is_aggregate(&construct) => {
                 let returning = self.json_aggregate(&construct, &mut call, &mut values)?;
-                let value = self.chosen_call(syntax, call, Target::Function, values, operands)?;
+                let value = self.chosen_call(window, call, Target::Function, values, operands)?;
                 self.json_aggregate_value(value, returning)
             }
             Some(construct) if syntax.over.is_none() => {
@@ -96,7 +97,7 @@ impl<'a> Resolver<'a> {
             }
             _ => {
                 let target = self.choose_callee(&syntax.name, &mut call, &values, syntax.over.is_some())?;
-                self.chosen_call(syntax, call, target, values, operands)
+                self.chosen_call(window, call, target, values, operands)
             }
         }
     }
@@ -104,17 +105,14 @@ impl<'a> Resolver<'a> {
     /// A call whose callee is chosen.
     fn chosen_call(
         &mut self,
-        syntax: &'a ast::Function,
+        window: Option<(WindowId, WindowOperands)>,
         call: Call,
         target: Target,
         values: Vec<Value>,
         operands: CallOperands,
     ) -> Result<Value> {
-        match &syntax.over {
-            Some(over) => {
-                let (window, keys) = self.window(&syntax.name, over)?;
-                self.computed_call(Call { over: Some(window), ..call }, values, operands, keys)
-            }
+        match window {
+            Some((window, keys)) => self.computed_call(Call { over: Some(window), ..call }, values, operands, keys),
             None if self.exprs.call_kind(&call) == CallKind::Plain => self.plain_call(call, target, values),
             None => self.computed_call(call, values, operands, WindowOperands::default()),
         }

@@ -1,6 +1,7 @@
 //! Expressions of every kind, and casts, arrays and CASE.
 
 use crate::expressions::conditional::Shared;
+use crate::tree::Op;
 use sql_catalog::definition::{CallSyntax, NodeKind, SubqueryKind, Test};
 use sql_error::code;
 use sql_error::stack::level;
@@ -222,7 +223,20 @@ impl<'a> Resolver<'a> {
         otherwise: Option<&'a Ast>,
     ) -> Result<Value> {
         let mut operand = operand.map(|operand| self.typed_expression(operand)).transpose()?;
-        let mut operands = self.expressions(arms.iter().flat_map(|arm| [&arm.condition, &arm.result]))?;
+        let mut operands = Vec::with_capacity(2 * arms.len());
+        for arm in arms {
+            let test = self.expression(&arm.condition)?;
+            match &operand {
+                None => self.exprs.settle(&test.expr, PgType::Bool),
+                Some(value) if matches!(test.expr.op, Op::Param(_)) && test.expr.ty.base == PgType::Unknown => {
+                    if !self.implies_user_operator(value, [("=", &test)])? {
+                        self.exprs.when(Some(&value.expr), test.expr.clone())?;
+                    }
+                }
+                Some(_) => {}
+            }
+            operands.extend([test, self.expression(&arm.result)?]);
+        }
 
         if let Some(value) = &operand
             && self.implies_user_operator(value, operands.iter().step_by(2).map(|other| ("=", other)))?
@@ -252,5 +266,19 @@ impl<'a> Resolver<'a> {
                 Ok(shared.into_iter().fold(exprs.case(arms, otherwise)?, |case, shared| shared.around(case)))
             });
         self.refuse_user_comparisons(&[]).and(case)
+    }
+
+    /// Expressions whose places all have this type, if they have one.
+    pub(super) fn settled(
+        &mut self,
+        syntax: impl IntoIterator<Item = &'a Ast>,
+        ty: Option<PgType>,
+    ) -> Result<Vec<Value>> {
+        let settled = |syntax| {
+            let value = self.expression(syntax)?;
+            ty.into_iter().for_each(|ty| self.exprs.settle(&value.expr, ty));
+            Ok(value)
+        };
+        syntax.into_iter().map(settled).collect()
     }
 }

@@ -101,15 +101,16 @@ impl<'a> Resolver<'a> {
     }
 
     pub(super) fn subscripted(&mut self, container: Value, chain: &'a [AccessExpr]) -> Result<Value> {
+        let ty = container.expr.ty.base.is_array().then_some(PgType::Int4);
         let (mut subscripts, mut operands) = (Vec::new(), vec![container]);
         for access in chain {
             subscripts.push(match access {
                 AccessExpr::Subscript(ast::Subscript::Index { index }) => {
-                    operands.push(self.expression(index)?);
+                    operands.extend(self.settled([index], ty)?);
                     Subscript::Index
                 }
                 AccessExpr::Subscript(ast::Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
-                    operands.extend(self.expressions(lower_bound.iter().chain(upper_bound))?);
+                    operands.extend(self.settled(lower_bound.iter().chain(upper_bound), ty)?);
                     Subscript::Slice { has_lower: lower_bound.is_some(), has_upper: upper_bound.is_some() }
                 }
                 AccessExpr::Subscript(_) => return fail(code::SYNTAX_ERROR, "syntax error at or near \":\""),

@@ -18,7 +18,7 @@ impl<'a> Resolver<'a> {
     pub(super) fn binary(&mut self, left: &'a Ast, op: &BinaryOperator, right: &'a Ast) -> Result<Value> {
         let operands = match (op, right) {
             (BinaryOperator::And | BinaryOperator::Or, _) => {
-                let terms = self.expressions(terms(left, op, right))?;
+                let terms = self.settled(terms(left, op, right), Some(PgType::Bool))?;
                 return self.connective(if *op == BinaryOperator::And { NodeKind::And } else { NodeKind::Or }, terms);
             }
             (BinaryOperator::Overlaps, _) => return self.apply(NodeKind::Overlaps, [left, right]),

@@ -2,6 +2,7 @@
 
 use sql_catalog::definition::{Frame, FrameBound, FrameExclusion, FrameUnits, Window, WindowId};
 use sql_error::{SqlError, code};
+use sql_types::PgType;
 use sqlparser::ast::{self, Expr as Ast};
 
 use super::Resolver;
@@ -125,6 +126,7 @@ impl<'a> Resolver<'a> {
         exclusion: sql_parser::FrameExclusion,
         [start, end]: &mut [Option<Expr>; 2],
     ) -> Result<Frame> {
+        let ty = (syntax.units != ast::WindowFrameUnits::Range).then_some(PgType::Int8);
         let mut bound = |bound: &'a ast::WindowFrameBound, value: &mut Option<Expr>| -> Result<FrameBound> {
             let (kind, offset): (fn(_) -> _, _) = match bound {
                 ast::WindowFrameBound::Preceding(offset) => (FrameBound::Preceding, offset),
@@ -132,7 +134,7 @@ impl<'a> Resolver<'a> {
                 ast::WindowFrameBound::Following(offset) => (FrameBound::Following, offset),
             };
             let (node, expr) =
-                self.expressions(offset.as_deref())?.pop().map(|offset| (offset.node, offset.expr)).unzip();
+                self.settled(offset.as_deref(), ty)?.pop().map(|offset| (offset.node, offset.expr)).unzip();
             *value = expr;
             Ok(kind(node))
         };

@@ -208,6 +208,13 @@ impl<'a> Resolver<'a> {
         target: Target<'a>,
     ) -> Result<Insertion> {
         let (mut insertion, mut types) = (None, Vec::new());
+        if !columns.targets.is_empty() {
+            let (listed, of_columns) = self.insert_columns(columns, 0, target)?;
+            (insertion, types) = (Some(listed), of_columns);
+        } else if self.infers_types {
+            types.extend(target.table.visible_positions.iter().map(|at| target.table.columns[*at].full_type()));
+        }
+
         let mut resolved: Vec<Vec<Option<NodeId>>> = Vec::with_capacity(rows.len());
         for row in rows {
             let mut values = Vec::with_capacity(row.len());
@@ -216,7 +223,12 @@ impl<'a> Resolver<'a> {
                     Ast::QualifiedWildcard(name, _) => {
                         values.extend(self.qualified_star(name)?.into_iter().map(|(_, value)| Some(value)))
                     }
-                    _ => values.push((!is_default(value)).then(|| self.expression(value)).transpose()?),
+                    _ if is_default(value) => values.push(None),
+                    _ => {
+                        let value = self.expression(value)?;
+                        types.get(values.len()).into_iter().for_each(|ty| self.exprs.settle(&value.expr, ty.base));
+                        values.push(Some(value));
+                    }
                 }
             }
 
