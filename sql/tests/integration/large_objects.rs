@@ -76,3 +76,14 @@ fn a_template_copy_has_objects_of_its_own() {
         assert_eq!(run(&mut admin, "DROP ROLE keeper").await.expect_err("it owns an object").code, "2BP01");
     });
 }
+
+#[test]
+fn a_dropped_role_cannot_create_an_object() {
+    in_runtime(async {
+        let [one, _two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&one).await);
+        run_all(&mut a, &["CREATE ROLE leaver", "SET ROLE leaver"]).await;
+        run_all(&mut b, &["DROP ROLE leaver"]).await;
+        assert_eq!(run(&mut a, "SELECT lo_create(7)").await.expect_err("it would have no owner").code, "42704");
+    });
+}

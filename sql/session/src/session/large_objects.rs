@@ -97,6 +97,10 @@ impl<'a> Call<'a> {
     async fn create(&mut self, wanted: u32, bytes: &[u8]) -> Result<Datum, SqlError> {
         let (shared, catalog, view) = (self.session.shared.clone(), self.session.catalog(), self.session.view());
         shared.cluster.require(LARGE_OBJECTS)?;
+        let owner = view.user().id;
+        if catalog.role(owner).is_none() {
+            return Err(SqlError::new(code::UNDEFINED_OBJECT, format!("role {owner} was concurrently dropped")));
+        }
 
         let known = LargeObjectTables::of(&catalog, view.database_id);
         let tables = match known.clone() {
@@ -121,7 +125,6 @@ impl<'a> Call<'a> {
             }
         };
 
-        let owner = view.user().id;
         let defaults = catalog.database_by_id(view.database_id).into_iter().flat_map(|own| &own.default_privileges);
         let mut defaults = defaults.filter(|entry| (entry.role, entry.kind) == (owner, ObjectKind::LargeObject));
         let acl = Acl(defaults.next().map(|entry| entry.items.clone()));
