@@ -54,6 +54,28 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
 }
 
 #[tokio::test]
+async fn a_large_object_whose_owner_was_dropped_goes_to_the_restoring_role() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let admin = node.connect().await?;
+    rows(&admin, "CREATE DATABASE shop").await?;
+    rows(&admin, "CREATE ROLE leaver").await?;
+
+    let shop = node.connect_to("shop").await?;
+    for sql in ["BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL ROLE leaver", "SELECT lo_from_bytea(7, 'a')"] {
+        rows(&shop, sql).await?;
+    }
+    rows(&admin, "DROP ROLE leaver").await?;
+    rows(&shop, "COMMIT").await?;
+
+    rows(&admin, &format!("BACKUP DATABASE shop INTO {COLLECTION}")).await?;
+    rows(&admin, &format!("RESTORE DATABASE shop FROM LATEST IN {COLLECTION} WITH new_db_name = 'copy'")).await?;
+    let probe = "SELECT lo_get(oid) = 'a' AND pg_get_userbyid(lomowner) = current_user FROM pg_largeobject_metadata";
+    assert_eq!(rows(&node.connect_to("copy").await?, probe).await?, ["t"]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn large_values_are_in_backups_templates_and_history() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;

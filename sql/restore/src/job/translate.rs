@@ -29,8 +29,10 @@ fn with_current_roles(attempt: &Attempt<'_>, mut object: LargeObject) -> Result<
     let current = |role: u32| if role == PUBLIC { Some(role) } else { attempt.plan.ids.roles.get(&role).copied() };
     let request = &attempt.payload.request;
 
+    // A role that was dropped before the backup cannot be created again, so it is always skipped.
+    let is_missing = |role: &u32| current(*role).is_none() && attempt.snapshot.catalog.role(*role).is_some();
     let mut named = object.acl.0.iter().flatten().flat_map(|item| [item.grantee, item.grantor]).chain([object.owner]);
-    if let Some(role) = named.find(|role| current(*role).is_none()).filter(|_| !request.has(SKIP_ROLES)) {
+    if let Some(role) = named.find(is_missing).filter(|_| !request.has(SKIP_ROLES)) {
         let name = attempt.snapshot.catalog.role_name(role);
         let message = format!("cannot restore large object {}: role \"{name}\" does not exist", object.id);
         return Err(SqlError::new(code::UNDEFINED_OBJECT, message)
