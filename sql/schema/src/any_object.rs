@@ -68,14 +68,26 @@ pub(crate) async fn alter_object(
     target: &ObjectTarget,
     change: &HeaderChange,
 ) -> Result<CommandTag, SqlError> {
-    let address = find(ddl, target, Action::Alter(change)).await?;
+    let tag = format!("ALTER {}", target.keywords());
+    let address = match find(ddl, target, Action::Alter(change)).await {
+        // `find` refuses built-in objects, which have no descriptors.
+        Err(refusal)
+            if matches!(refusal.code, code::FEATURE_NOT_SUPPORTED | code::INSUFFICIENT_PRIVILEGE)
+                && alter::is_harmless_to_built_in(ddl, target, change) =>
+        {
+            return done(tag);
+        }
+        found => found?,
+    };
+
     let id = address.descriptor;
     ddl.record.subject = Some(address);
-    if !alter::is_harmless(ddl, id, change) {
+    let is_harmless = ddl.catalog().header(id).is_some_and(|object| alter::is_harmless(ddl, object, change));
+    if !is_harmless {
         let object = object_to_change(ddl, id).await?;
         alter::change_header(ddl, object, change).await?;
     }
-    done(format!("ALTER {}", target.keywords()))
+    done(tag)
 }
 
 pub(crate) async fn drop_any_objects(

@@ -1,9 +1,10 @@
 //! RENAME TO, OWNER TO and SET SCHEMA.
 
-use sql_bind::normalize;
-use sql_catalog::{Descriptor, Parent, Privileges};
+use sql_bind::{name_parts, normalize};
+use sql_catalog::{CatalogObject, Descriptor, Header, Parent, Privileges};
+use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
-use sql_parser::HeaderChange;
+use sql_parser::{HeaderChange, ObjectTarget};
 
 use crate::context::Ddl;
 use crate::databases::database;
@@ -15,9 +16,7 @@ use crate::routines::routine;
 use crate::types::user_type;
 
 /// Whether a change has no effect, and so needs no ownership.
-pub(super) fn is_harmless(ddl: &Ddl<'_>, id: u32, change: &HeaderChange) -> bool {
-    let catalog = ddl.catalog();
-    let Some(object) = catalog.header(id) else { return false };
+pub(super) fn is_harmless(ddl: &Ddl<'_>, object: Header<'_>, change: &HeaderChange) -> bool {
     match change {
         HeaderChange::Rename(_) => false,
         HeaderChange::SetOwner(owner) => object.owner.is_some_and(|old| is_role(ddl, owner, old)),
@@ -25,6 +24,16 @@ pub(super) fn is_harmless(ddl: &Ddl<'_>, id: u32, change: &HeaderChange) -> bool
             object.kind.word != "extension" && object.schema_id().is_some_and(|old| stays_in_schema(ddl, schema, old))
         }
     }
+}
+
+/// The same for a collation or a text search object of the system or of an extension.
+pub(super) fn is_harmless_to_built_in(ddl: &Ddl<'_>, target: &ObjectTarget, change: &HeaderChange) -> bool {
+    let ObjectTarget::Named(kind, name) = target else { return false };
+    let Some(class) = ObjectClass::ALL.into_iter().find(|class| class.name() == *kind) else { return false };
+    let Ok(parts) = name_parts(name) else { return false };
+
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    catalog.find_object(&view, class, &parts).is_ok_and(|object| is_harmless(ddl, object.header(), change))
 }
 
 /// REQUIRES: the object is locked, and the current role owns it.
