@@ -31,6 +31,7 @@ mod held_rows;
 pub mod insert;
 mod member;
 mod merge;
+mod newer_values;
 mod operator;
 mod parent_key;
 pub mod partition_key;

@@ -14,12 +14,14 @@ use crate::{BinaryOperator, Jsonb, JsonbRef, Numeric, decimal_notation, json};
 /// How deep the tree may be, since it is walked on the stack.
 const DEPTH_MAX: usize = 64;
 
-/// The item methods, except `datetime`.
-const METHODS: &str = "type size double abs floor ceiling keyvalue bigint boolean decimal integer number string date \
-    time time_tz timestamp timestamp_tz";
+/// The item methods of PostgreSQL 15, except `datetime`.
+const METHODS: &str = "type size double abs floor ceiling keyvalue";
+const NEWER_METHODS: &str = "bigint boolean decimal integer number string date time time_tz timestamp timestamp_tz";
 
 pub struct Path {
     pub is_lax: bool,
+    /// Its text has a method or a notation of numbers that PostgreSQL 15 lacks.
+    pub has_newer_syntax: bool,
     pub expression: Expression,
 }
 
@@ -83,10 +85,11 @@ pub fn parse(text: &str) -> Result<Path, SqlError> {
         let message = format!("invalid input syntax for type jsonpath: \"{text}\"");
         return Err(SqlError::new(code::INVALID_TEXT_REPRESENTATION, message));
     }
-    let mut parser = Parser { rest: text, depth: 0, filters: 0, subscripts: 0 };
+    let mut parser = Parser { rest: text, depth: 0, filters: 0, subscripts: 0, has_newer_syntax: false };
     let is_lax = parser.eat("lax") || !parser.eat("strict");
     let expression = parser.disjunction()?;
-    if parser.rest.trim_ascii().is_empty() { Ok(Path { is_lax, expression }) } else { Err(parser.unexpected()) }
+    let path = Path { is_lax, has_newer_syntax: parser.has_newer_syntax, expression };
+    if parser.rest.trim_ascii().is_empty() { Ok(path) } else { Err(parser.unexpected()) }
 }
 
 fn is_of_name(c: char) -> bool {
@@ -103,6 +106,7 @@ struct Parser<'a> {
     /// How many filters and subscripts are around this place.
     filters: usize,
     subscripts: usize,
+    has_newer_syntax: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -297,6 +301,7 @@ impl<'a> Parser<'a> {
             before.as_bytes()
         {
             let digits = decimal_notation(self.take_while(is_of_name)).ok_or_else(|| self.unexpected())?;
+            self.has_newer_syntax = true;
             return Ok(Jsonb::number(&digits.parse()?));
         }
 
@@ -309,6 +314,7 @@ impl<'a> Parser<'a> {
             }
         }
         let written = &before[..before.len() - self.rest.len()];
+        self.has_newer_syntax |= written.contains('_');
         match decimal_notation(written).as_deref().unwrap_or(written).parse::<Numeric>() {
             Ok(number) if !has_leading_zero && !self.rest.starts_with(is_of_name) => Ok(Jsonb::number(&number)),
             _ => Err(self.unexpected()),
@@ -394,8 +400,11 @@ impl<'a> Parser<'a> {
             return self.expect(")").map(|()| Step::DateTime(template));
         }
 
-        let method = METHODS.split(' ').find(|method| name.eq_ignore_ascii_case(method));
-        let method = method.ok_or_else(|| self.unexpected())?;
+        let find = |methods: &'static str| methods.split(' ').find(|method| name.eq_ignore_ascii_case(method));
+        let newer = find(NEWER_METHODS);
+        self.has_newer_syntax |= newer.is_some();
+
+        let method = find(METHODS).or(newer).ok_or_else(|| self.unexpected())?;
         let arguments_max = if method == "decimal" { 2 } else { usize::from(method.starts_with("time")) };
         let mut arguments = Vec::new();
         while !self.eat(")") {

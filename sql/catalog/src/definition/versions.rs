@@ -1,12 +1,13 @@
 //! The forms of a tree that nodes of cluster version 5 cannot read or would misread.
 
-use super::node::{Callee, NodeId, NodeKind};
-use super::query::Body;
-use super::query::Cte;
+use sql_types::{PgType, TypeSettings, parse_text};
+
+use super::constant::Constant;
+use super::node::{Callee, Node, NodeId, NodeKind};
+use super::query::{Body, Cte};
 use super::range::{Range, RangeKind};
 use super::tree::Tree;
-use super::write::Write;
-use super::write::{SetClause, WriteAction};
+use super::write::{SetClause, Write, WriteAction};
 
 impl Tree {
     /// Whether storing it must wait for cluster version 6, apart from the built-in objects that it names.
@@ -27,6 +28,7 @@ impl Tree {
             || self.nodes.iter().any(|node| matches!(node.kind, NodeKind::SqlJson(_)))
             || self.queries.iter().any(|query| is_new_query(&query.body) || query.with.iter().any(is_merge_item))
             || self.has_bytewise_key()
+            || self.nodes.iter().any(|node| self.is_new_literal(node))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
 
@@ -37,6 +39,14 @@ impl Tree {
 
         of_calls.chain(self.windows.iter().flat_map(|window| &window.order_by)).any(|key| key.is_bytewise)
             || self.queries.iter().flat_map(|query| &query.order_by).any(|key| key.is_bytewise)
+    }
+
+    fn is_new_literal(&self, node: &Node) -> bool {
+        let literal = match (&node.kind, &node.args[..]) {
+            (NodeKind::Cast | NodeKind::ImplicitCast, [arg]) if self[*arg].ty.base == PgType::Unknown => &self[*arg],
+            _ => node,
+        };
+        matches!(&literal.kind, NodeKind::Constant(constant) if is_new_constant(constant, node.ty.base))
     }
 
     fn is_new_action(&self, action: &WriteAction) -> bool {
@@ -81,5 +91,16 @@ impl Tree {
             }
         }
         true
+    }
+}
+
+fn is_new_constant(constant: &Constant, ty: PgType) -> bool {
+    let element = ty.element().unwrap_or(ty);
+    match constant {
+        Constant::Text(text) if matches!(element, PgType::Interval | PgType::JsonPath) => {
+            parse_text(text, ty, -1, &TypeSettings::default()).is_ok_and(|value| value.is_newer_than_postgres_15())
+        }
+        Constant::Array { elements, .. } => elements.iter().any(|constant| is_new_constant(constant, element)),
+        _ => false,
     }
 }

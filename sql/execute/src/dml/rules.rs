@@ -218,7 +218,7 @@ impl Rules {
             }
         }
         super::blanks::drop_if_gated(running, &self.table, row);
-        Ok(())
+        super::newer_values::check_storable(running, &self.table, row)
     }
 
     /// Fails with 42501 if a row violates row-level security policies.
