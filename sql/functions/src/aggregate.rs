@@ -111,7 +111,9 @@ impl AggregateFunction {
                 (Some(Text), Text.into())
             }
             (Kind::Min | Kind::Max, [PgType::Lsn | PgType::Tid | PgType::Xid8 | Bytea]) => (None, given[0].into()),
-            (Kind::Min | Kind::Max, [ty]) if ty.is_row() => (None, Type { domain: None, ..args[0].clone() }),
+            (Kind::Min | Kind::Max, [ty]) if ty.is_row() && args[0].is_comparable() => {
+                (None, Type { domain: None, ..args[0].clone() })
+            }
             (Kind::Min | Kind::Max, [PgType::Cidr]) => (Some(PgType::Inet), PgType::Inet.into()),
             (Kind::Min | Kind::Max, [ty]) if !matches!(ty.category(), 'B' | 'C' | 'G' | 'U' | 'P' | 'R' | 'V') => {
                 (None, Type { domain: None, ..args[0].clone() })
