@@ -6,6 +6,8 @@
 \d+ events
 \d+ events_2025
 \d+ drafts
+\d+ colors
+\d+ sizes
 \dD
 \dp
 \ddp
@@ -27,7 +29,10 @@ SELECT * FROM products ORDER BY code;
 INSERT INTO products (code, name, net) VALUES ('c', 'Cup', 1) RETURNING uuid_extract_version(id), gross, cents;
 INSERT INTO products (code, net) VALUES ('d', 1);
 INSERT INTO products (name, net) VALUES ('Dish', 1);
-UPDATE products SET net = 20 WHERE code = 'a' RETURNING gross, cents;
+UPDATE products SET net = 20 WHERE code = 'a' RETURNING old.gross, new.gross;
+SELECT * FROM colors;
+SELECT * FROM sizes ORDER BY code, n;
+SELECT * FROM codes;
 
 INSERT INTO prices VALUES (1, '[2025-12-01,2026-02-01)', 1);
 INSERT INTO offers VALUES (1, '[2025-12-01,2026-02-01)');
@@ -45,7 +50,7 @@ SELECT role, pg_has_role('shop_clerk', role, 'USAGE') AS inherits, pg_has_role('
     has_table_privilege(role, 'orders', 'MAINTAIN') AS maintains
 FROM unnest('{shop_admin,shop_janitor,shop_reader}'::name[]) role;
 SET SESSION AUTHORIZATION shop_clerk;
-SELECT count(*) FROM products;
+SELECT count(*) FROM colors;
 SELECT lo_get(70001);
 SELECT lo_get(70002);
 SET ROLE shop_reader;

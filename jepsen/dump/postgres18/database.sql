@@ -67,11 +67,22 @@ INSERT INTO drafts VALUES (1, NULL, 'ann');
 CREATE STATISTICS order_months (ndistinct) ON (extract(month FROM placed)), lower(code) FROM orders;
 ALTER TABLE orders ALTER quantity SET STATISTICS 50;
 
+-- SQL/JSON
+CREATE VIEW colors AS
+    SELECT code, JSON_VALUE(details, '$.color' DEFAULT 'none' ON EMPTY) AS color,
+        JSON_EXISTS(details, '$.sizes[0]') AS has_sizes, JSON_QUERY(details, '$.sizes[*].kg' WITH WRAPPER) AS weights,
+        JSON_OBJECT('name': name, 'gross': gross) AS summary, name IS JSON AS is_json
+    FROM products ORDER BY code;
+CREATE VIEW sizes AS
+    SELECT p.code, s.* FROM products p,
+        JSON_TABLE(p.details, '$.sizes[*]' COLUMNS (n FOR ORDINALITY, name text PATH '$.name', kg int PATH '$.kg')) s;
+CREATE VIEW codes AS SELECT JSON_ARRAYAGG(code ORDER BY code) AS codes FROM products;
+
 -- A view of catalog columns that version 15 lacks
 CREATE VIEW unenforced AS SELECT conname, conperiod FROM pg_constraint WHERE NOT conenforced;
 
 -- MAINTAIN
-GRANT SELECT ON products TO shop_reader;
+GRANT SELECT ON products, colors TO shop_reader;
 GRANT MAINTAIN ON orders TO shop_janitor;
 GRANT ALL ON prices TO shop_admin;
 ALTER DEFAULT PRIVILEGES GRANT MAINTAIN ON TABLES TO shop_janitor;
