@@ -33,12 +33,14 @@ impl Context {
         let extension = Extension::of_function(&routine.name).filter(|_| !Extension::is_always_there(&routine.name));
         // An upgrade does not install such an extension, so it cannot change the meaning of a name.
         let is_optional = extension.is_some_and(|extension| extension.needs_version_5);
-        let is_added = extension.is_none() && !VERSION_5.has_call(&routine.name, given);
-        let overrides = match is_added {
-            true => self.catalog.name_rules(&self.session).within(body).prefers_users_functions(),
-            false => !is_optional && routine.predates_built_in(given.len()),
-        };
-        if overrides || OVERRIDABLE.contains(&routine.name.as_str()) {
+        let rules = self.catalog.name_rules(&self.session).within(body);
+        // A qualified call can mean an extension's function too, and another role's function must not take it.
+        let is_added = !is_optional
+            && !VERSION_5.has_call(&routine.name, given)
+            && (extension.is_none() || rules.may_take_call(routine.id, given.iter().copied()));
+        // A schema may not tell a routine from an extension's function, so an older one wins under any version.
+        let is_older = (extension.is_some() || !is_added) && !is_optional && routine.predates_built_in(given.len());
+        if (is_added && rules.prefers_users_functions()) || is_older || OVERRIDABLE.contains(&routine.name.as_str()) {
             return Precedence::Overrides;
         }
         // Version 4 ignored the order of the path, so a wrapper from then may call the built-in one by its own name.
@@ -49,6 +51,11 @@ impl Context {
         let installed =
             extension.and_then(|extension| self.catalog.extension(self.session.database_id, extension.name));
         let home = installed.map_or(PG_CATALOG_OID, |extension| extension.schema_id);
+        // No name would be left for the routine if the extension's function in the same schema hid it.
+        if is_added && installed.is_some() && routine.schema_id == home {
+            return Precedence::Earlier;
+        }
+
         let mut earlier = self.function_schemas().into_iter().take_while(|schema| *schema != home);
         if earlier.any(|schema| schema == routine.schema_id) { Precedence::Earlier } else { Precedence::Later }
     }
@@ -75,8 +82,7 @@ impl Context {
     /// That is so under any `postgresql_version`, since the text may be read under another.
     pub fn may_hide_built_in(&self, name: &str, given: &[PgType]) -> bool {
         let hides = |routine: &RoutineDescriptor| {
-            (Extension::of_function(name).is_none() && !VERSION_5.has_call(name, given))
-                || self.precedence(routine, given, None) != Precedence::Later
+            !VERSION_5.has_call(name, given) || self.precedence(routine, given, None) != Precedence::Later
         };
         self.catalog.has_routine_named(name) && self.routines().any(|routine| routine.name == name && hides(routine))
     }
