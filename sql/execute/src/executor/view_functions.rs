@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_catalog::Privileges;
 use sql_catalog::pg_catalog::ViewFunction;
 use sql_types::{Datum, Field};
 
@@ -16,6 +17,14 @@ impl Execution<'_> {
     pub(super) async fn read_view(&mut self, function: &'static ViewFunction, args: &[Datum]) -> Result<Vec<Datum>> {
         if args.iter().any(Datum::is_null) {
             return Ok(Vec::from_iter((!function.returns_set).then_some(Datum::Null)));
+        }
+
+        // Unlike its view, this function needs a privilege.
+        if function.name == "pg_sequence_parameters" {
+            let running = self.running.with_current_settings();
+            let sequence = running.sequence(args[0].as_i64().unwrap_or_default() as u32)?;
+            let any = Privileges::SELECT | Privileges::UPDATE | Privileges::USAGE;
+            running.catalog.enabled_in(&running.view).require(sequence.securable(), any)?;
         }
 
         if !self.view_results.contains_key(function.name) {
