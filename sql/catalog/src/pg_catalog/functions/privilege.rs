@@ -51,8 +51,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     fallible("makeaclitem", PgType::Text, (4, 4), |context, arguments| {
         let mut wanted = Vec::new();
-        for (name, _) in names_in(&arguments[2]) {
-            wanted.push(Privileges::named(&name).ok_or_else(|| unrecognized(&name))?);
+        // The grant option is an argument of its own, and no part of a name.
+        for name in arguments[2].as_str().unwrap_or_default().split(',').map(str::trim) {
+            checkpoint::step();
+            wanted.push(Privileges::named(&name.to_uppercase()).ok_or_else(|| unrecognized(name))?);
         }
         let star = if arguments[3] == Datum::Bool(true) { "*" } else { "" };
         let all = wanted.into_iter().fold(Privileges::of_letters(""), |all, one| all | one);
