@@ -76,6 +76,40 @@ async fn a_large_object_whose_owner_was_dropped_goes_to_the_restoring_role() -> 
 }
 
 #[tokio::test]
+async fn an_ordinary_role_backs_up_the_large_objects_it_may_read_and_restores_its_own() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let node = start(&directory, "node").await?;
+    let admin = node.connect().await?;
+    rows(&admin, "CREATE ROLE keeper CREATEDB IN ROLE pg_read_server_files, pg_write_server_files").await?;
+    rows(&admin, "CREATE DATABASE shop OWNER keeper").await?;
+    let (other, keeper) = (node.connect_to("shop").await?, node.connect_to("shop").await?);
+    rows(&keeper, "SET ROLE keeper").await?;
+    let backup = format!("BACKUP DATABASE shop INTO {COLLECTION} WITH revision_history");
+    let increment = format!("BACKUP DATABASE shop INTO LATEST IN {COLLECTION} WITH revision_history");
+    let restore = |name: &str| format!("RESTORE DATABASE shop FROM LATEST IN {COLLECTION} WITH new_db_name = '{name}'");
+
+    rows(&other, "BEGIN; SELECT lo_create(0); ROLLBACK").await?;
+    rows(&keeper, &backup).await?;
+    rows(&keeper, "SELECT lo_from_bytea(7, 'own')").await?;
+    rows(&keeper, &increment).await?;
+    rows(&keeper, &restore("copy")).await?;
+    let probe = "SELECT lo_get(oid) = 'own' AND pg_get_userbyid(lomowner) = 'keeper' FROM pg_largeobject_metadata";
+    assert_eq!(rows(&node.connect_to("copy").await?, probe).await?, ["t"]);
+
+    rows(&other, "SELECT lo_from_bytea(8, 'private')").await?;
+    fails(&keeper, &backup, "42501").await?;
+    rows(&other, "GRANT SELECT ON LARGE OBJECT 8 TO keeper").await?;
+    rows(&keeper, &increment).await?;
+    fails(&keeper, &restore("planted"), "42501").await?;
+
+    rows(&other, "SELECT lo_from_bytea(9, 'private')").await?;
+    rows(&other, "SELECT lo_unlink(9)").await?;
+    fails(&keeper, &increment, "42501").await?;
+    rows(&keeper, &backup).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn large_values_are_in_backups_templates_and_history() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use sql_catalog::{Catalog, Descriptor, TableDescriptor};
 use sql_error::SqlError;
-use txn::Timestamp;
+use txn::{Span, Timestamp};
 
 use crate::manifest::{IndexSpan, Manifest};
 use crate::node::Node;
@@ -27,6 +27,7 @@ struct Gap<'a> {
 }
 
 /// The later time at which the history of a full backup must start, if the planned one has hidden values.
+/// `is_exempt` selects the tables that the caller checks itself.
 ///
 /// # Errors
 /// 42501 if the backup cannot leave them out.
@@ -35,6 +36,7 @@ pub(crate) async fn permitted_start(
     selection: &Selection,
     manifest: &Manifest,
     role: u32,
+    is_exempt: impl Fn(u32) -> bool,
 ) -> Result<Option<Timestamp>, SqlError> {
     let current = node.manager.current();
     if current.enabled_roles(role, 0).is_superuser {
@@ -42,6 +44,7 @@ pub(crate) async fn permitted_start(
     }
 
     let mut gaps = gaps(selection, &current, role, manifest.covered_since(), node.database.now()?);
+    gaps.retain(|gap| !is_exempt(gap.versions[0].id));
     while let Some(gap) = gaps.pop() {
         if !has_lost_values(node, &gap).await? {
             continue;
@@ -131,6 +134,17 @@ async fn has_lost_values(node: &Node, gap: &Gap<'_>) -> Result<bool, SqlError> {
         return Ok(true);
     }
 
+    let rows = IndexSpan { table_id: table.id, index_id: table.primary.index_id, ..IndexSpan::default() };
+    has_replaced_values(node, rows.keys(), gap.since, gap.until).await
+}
+
+/// Whether a value of the span was deleted or overwritten between two times.
+pub(crate) async fn has_replaced_values(
+    node: &Node,
+    span: Span,
+    since: Timestamp,
+    until: Timestamp,
+) -> Result<bool, SqlError> {
     // The versions of a key arrive newest first.
     let mut previous_key = Vec::<u8>::new();
     let mut is_lost = false;
@@ -138,7 +152,6 @@ async fn has_lost_values(node: &Node, gap: &Gap<'_>) -> Result<bool, SqlError> {
         is_lost |= value.is_some() && key == previous_key.as_slice();
         key.clone_into(&mut previous_key);
     };
-    let rows = IndexSpan { table_id: table.id, index_id: table.primary.index_id, ..IndexSpan::default() };
-    Pager::history(rows.keys(), gap.since, gap.until, gap.until).for_each(&node.database, visit).await?;
+    Pager::history(span, since, until, until).for_each(&node.database, visit).await?;
     Ok(is_lost)
 }

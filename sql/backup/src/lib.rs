@@ -29,6 +29,7 @@ mod file;
 mod formats;
 mod hidden_history;
 mod job;
+mod large_objects;
 mod last_success;
 mod leases;
 mod manifest;

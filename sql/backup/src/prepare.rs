@@ -139,10 +139,11 @@ async fn plan_permitted(
         check_parent(&manifest, parent, &payload.access.subdirectory)?;
     }
     let mut selection = plan(&node.database, &mut manifest, parent).await?;
-    crate::privileges::authorize(&node.manager, &selection, manifest.end, role).await?;
+    let large_objects = crate::privileges::authorize(&node.manager, &selection, manifest.end, role).await?;
 
-    let permitted = crate::hidden_history::permitted_start(node, &selection, &manifest, role).await?;
-    if let Some(start) = permitted {
+    let is_exempt = |id: u32| large_objects.has_table(id);
+    let permitted = crate::hidden_history::permitted_start(node, &selection, &manifest, role, is_exempt).await?;
+    if let Some(start) = permitted.max(large_objects.permitted_start(node, &manifest).await?) {
         manifest = payload.empty_manifest(parent);
         manifest.raise_history_start(start);
         selection = plan(&node.database, &mut manifest, parent).await?;

@@ -6,17 +6,18 @@ use sql_catalog::{Catalog, CatalogManager, Descriptor, Privileges};
 use sql_error::SqlError;
 use txn::Timestamp;
 
+use crate::large_objects::CheckedObjects;
 use crate::selection::Selection;
 
-/// `end` is the backup's timestamp.
+/// `end` is the backup's timestamp. Returns the large objects, which the caller must still check.
 pub(crate) async fn authorize(
     manager: &CatalogManager,
     selection: &Selection,
     end: Timestamp,
     role: u32,
-) -> Result<(), SqlError> {
+) -> Result<CheckedObjects, SqlError> {
     if manager.current().enabled_roles(role, 0).is_superuser {
-        return Ok(());
+        return Ok(CheckedObjects::default());
     }
 
     manager.refresh().await?;
@@ -24,8 +25,9 @@ pub(crate) async fn authorize(
     let read_all_data = current.role_named("pg_read_all_data")?.id;
     let newest = |id: u32| current.descriptor(id).or_else(|| selection.objects.get(&id)?.descriptors().next().cloned());
 
+    let large_objects = CheckedObjects::new(&current, selection, role)?;
     for (id, history) in &selection.objects {
-        let Some(object) = newest(*id) else { continue };
+        let Some(object) = newest(*id).filter(|_| !large_objects.has_table(*id)) else { continue };
         let relation = match &object {
             Descriptor::Table(table) => table.securable(),
             Descriptor::Sequence(sequence) => sequence.securable(),
@@ -62,7 +64,7 @@ pub(crate) async fn authorize(
             return Err(denied("Only its owner and members of pg_read_all_data may back it up."));
         }
     }
-    Ok(())
+    Ok(large_objects)
 }
 
 /// Refuses `verify_restore` before anything is written, if the role plainly could not restore the backup. The trial
@@ -77,6 +79,7 @@ pub(crate) fn authorize_trial(catalog: &Catalog, selection: &Selection, role: u3
         }
         roles.require_ownership(database.securable()).map_err(explain)?;
     }
-    let mut tables = selection.objects.keys().filter_map(|id| catalog.table(*id));
+    let tables = selection.objects.keys().filter_map(|id| catalog.table(*id));
+    let mut tables = tables.filter(|table| !catalog.schema_by_id(table.schema_id).is_some_and(|own| own.is_hidden()));
     tables.try_for_each(|table| roles.require_ownership(table.securable())).map_err(explain)
 }

@@ -1,7 +1,7 @@
 //! Translates the OIDs in a restored row.
 
 use sql_catalog::large_objects::LargeObjectTables;
-use sql_catalog::{AclItem, PUBLIC, Table};
+use sql_catalog::{AclItem, PUBLIC, Securable, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_execute::large_objects::LargeObject;
@@ -38,6 +38,12 @@ fn with_current_roles(attempt: &Attempt<'_>, mut object: LargeObject) -> Result<
         return Err(SqlError::new(code::UNDEFINED_OBJECT, message)
             .hint(format!("Create the role, or use the option {SKIP_ROLES}.")));
     }
+
+    // As for a table: the role must neither get the objects of others, nor create objects in their names.
+    let roles = attempt.plan.catalog.enabled_roles(request.role, 0);
+    let owner = current(object.owner).unwrap_or(attempt.plan.ids.unused);
+    let owned = roles.require_ownership(Securable { owner, ..object.securable() });
+    owned.map_err(|error| error.detail("Only a superuser or its owner in the backup can restore it."))?;
 
     let old_owner = object.owner;
     object.owner = current(old_owner).unwrap_or(request.role);

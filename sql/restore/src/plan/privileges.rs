@@ -37,7 +37,7 @@ pub(super) fn check_objects(draft: &Draft<'_>, reused: &BTreeSet<u32>) -> Result
 
     for object in draft.objects.values() {
         let has_data = matches!(object, Descriptor::Database(_) | Descriptor::Table(_) | Descriptor::Sequence(_));
-        if let Some(old) = object.securable().filter(|_| has_data) {
+        if let Some(old) = object.securable().filter(|_| has_data && !stores_large_objects(draft.source, object)) {
             let owner = draft.ids.roles.get(&old.owner).copied().unwrap_or(draft.ids.unused);
             let owned = draft.roles(0).require_ownership(Securable { owner, ..old });
             owned.map_err(|error| error.detail("Only a superuser or its owner in the backup can restore it."))?;
@@ -190,10 +190,28 @@ fn is_restricted(name: &str) -> bool {
     names_user(name) || definition(name).is_some_and(|known| known.context.starts_with("superuser"))
 }
 
-/// Whether CREATE DATABASE would give the object the same owner.
+/// Whether it is a hidden table of large objects, whose rows have owners of their own. The table stays the superuser's,
+/// so it must have nothing that would run as its owner.
+fn stores_large_objects(catalog: &Catalog, object: &Descriptor) -> bool {
+    let Descriptor::Table(table) = object else { return false };
+    catalog.schema_by_id(table.schema_id).is_some_and(|schema| schema.is_hidden())
+        && object.clone().expressions_mut().is_empty()
+        && table.columns.iter().all(|column| column.full_type().declared().user_oid().is_none())
+        && table.types.is_empty()
+        && table.indexes.is_empty()
+        && table.triggers.is_empty()
+        && table.foreign_keys.is_empty()
+        && table.parents.is_empty()
+        && table.partition_key.is_none()
+        && table.view.is_none()
+}
+
+/// Whether CREATE DATABASE or the first large object would give the object the same owner.
 fn has_standard_owner(catalog: &Catalog, object: &Descriptor) -> bool {
     match object {
+        Descriptor::Schema(schema) if schema.is_hidden() => schema.owner == SUPERUSER_OID,
         Descriptor::Schema(schema) => schema.owner == DATABASE_OWNER_OID && schema.name == "public",
+        Descriptor::Table(table) => table.owner == SUPERUSER_OID && stores_large_objects(catalog, object),
         Descriptor::Type(ty) => {
             let mut regions = catalog.databases().flat_map(|database| &database.regions);
             ty.owner == SUPERUSER_OID && regions.any(|regions| regions.type_id == ty.id)
