@@ -54,28 +54,6 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
 }
 
 #[tokio::test]
-async fn a_large_object_whose_owner_was_dropped_goes_to_the_restoring_role() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let node = start(&directory, "node").await?;
-    let admin = node.connect().await?;
-    rows(&admin, "CREATE DATABASE shop").await?;
-    rows(&admin, "CREATE ROLE leaver").await?;
-
-    let shop = node.connect_to("shop").await?;
-    for sql in ["BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL ROLE leaver", "SELECT lo_from_bytea(7, 'a')"] {
-        rows(&shop, sql).await?;
-    }
-    rows(&admin, "DROP ROLE leaver").await?;
-    rows(&shop, "COMMIT").await?;
-
-    rows(&admin, &format!("BACKUP DATABASE shop INTO {COLLECTION}")).await?;
-    rows(&admin, &format!("RESTORE DATABASE shop FROM LATEST IN {COLLECTION} WITH new_db_name = 'copy'")).await?;
-    let probe = "SELECT lo_get(oid) = 'a' AND pg_get_userbyid(lomowner) = current_user FROM pg_largeobject_metadata";
-    assert_eq!(rows(&node.connect_to("copy").await?, probe).await?, ["t"]);
-    Ok(())
-}
-
-#[tokio::test]
 async fn an_ordinary_role_backs_up_the_large_objects_it_may_read_and_restores_its_own() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;
@@ -410,4 +388,10 @@ fn files_below(directory: &Path) -> Result<Vec<PathBuf>> {
         files.extend(if path.is_dir() { files_below(&path)? } else { vec![path] });
     }
     Ok(files)
+}
+
+async fn fails(client: &Client, statement: &str, sqlstate: &str) -> Result<()> {
+    let error = client.batch_execute(statement).await.err().with_context(|| format!("succeeded: {statement}"))?;
+    assert_eq!(error.code().map(SqlState::code), Some(sqlstate), "{statement}: {error:?}");
+    Ok(())
 }

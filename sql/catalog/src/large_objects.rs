@@ -8,8 +8,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use sql_error::{RetryScope, SqlError};
+use sql_error::{RetryScope, SqlError, code};
 use sql_types::PgType;
+use txn::{LockStrength, Transaction};
 
 use crate::snapshot::LARGE_OBJECT_SCHEMA;
 use crate::{
@@ -103,6 +104,43 @@ impl LargeObjectTables {
             }
         }
     }
+}
+
+/// Keeps the roles that a large object is about to name from being dropped until the transaction ends, with the lock that
+/// DDL takes for a reference. REQUIRES: they are in the transaction's committed catalog, so it did not create them.
+///
+/// # Errors
+/// 42704 if one is gone already; those of waiting for a lock.
+pub async fn keep_roles(manager: &CatalogManager, transaction: &Transaction, roles: &[u32]) -> Result<(), SqlError> {
+    let roles = Vec::from_iter(roles.iter().copied().filter(|role| *role >= FIRST_USER_ID));
+    if roles.is_empty() {
+        return Ok(());
+    }
+    let locks = Vec::from_iter(roles.iter().map(|role| (keys::object_lock_key(*role), LockStrength::KeyShare)));
+    transaction.lock_unreplicated(&locks).await?;
+
+    manager.refresh().await?;
+    let current = manager.current();
+    match roles.iter().find(|role| current.role(**role).is_none()) {
+        Some(role) => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped"))),
+        None => Ok(()),
+    }
+}
+
+/// For DROP ROLE: waits for the transactions that [keep](keep_roles) a role, and makes their objects visible.
+///
+/// # Errors
+/// Those of waiting for a lock; 40001 if the transaction cannot move to a newer snapshot.
+pub async fn lock_role(manager: &CatalogManager, transaction: &Transaction, role: u32) -> Result<(), SqlError> {
+    transaction.lock_unreplicated(&[(keys::object_lock_key(role), LockStrength::Exclusive)]).await?;
+
+    manager.refresh().await?;
+    let current = manager.current();
+    let has_objects = current.databases().any(|database| current.large_object_schema(database.id).is_some());
+    if has_objects {
+        transaction.refresh_to_now().await?;
+    }
+    Ok(())
 }
 
 async fn descriptors(manager: &CatalogManager, database_id: u32) -> Result<Vec<Descriptor>, SqlError> {

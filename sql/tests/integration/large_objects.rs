@@ -87,3 +87,28 @@ fn a_dropped_role_cannot_create_an_object() {
         assert_eq!(run(&mut a, "SELECT lo_create(7)").await.expect_err("it would have no owner").code, "42704");
     });
 }
+
+#[test]
+fn drop_role_waits_for_uncommitted_objects_that_name_the_role() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        let cases: [(&str, &[&str]); 3] = [
+            ("creator", &["SET LOCAL ROLE creator", "SELECT lo_create(7)"]),
+            ("reader", &["GRANT SELECT ON LARGE OBJECT 7 TO reader"]),
+            ("heir", &["ALTER LARGE OBJECT 7 OWNER TO heir"]),
+        ];
+        for (role, statements) in cases {
+            run_all(&mut a, &[format!("CREATE ROLE {role}").as_str(), "BEGIN ISOLATION LEVEL READ COMMITTED"]).await;
+            run_all(&mut a, statements).await;
+
+            let commit = async {
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+                run_all(&mut a, &["COMMIT"]).await;
+            };
+            let statement = format!("DROP ROLE {role}");
+            let ((), dropped) = tokio::join!(commit, run(&mut b, &statement));
+            assert_eq!(dropped.expect_err("an object names it").code, "2BP01", "{role}");
+        }
+    });
+}

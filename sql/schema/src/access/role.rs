@@ -196,6 +196,9 @@ async fn check_role_can_go(ddl: &mut Ddl<'_>, role: &RoleDescriptor) -> Result<(
     if role.is_built_in() {
         return Err(needed(format!("cannot drop role {} because it is required by the database system", role.name)));
     }
+    let transaction = ddl.host.transaction();
+    Box::pin(sql_catalog::large_objects::lock_role(&ddl.node.manager, &transaction, role.id)).await?;
+
     let mut lines = Vec::new();
     for database in ddl.catalog().databases() {
         ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;

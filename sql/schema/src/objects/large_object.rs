@@ -1,6 +1,6 @@
 //! The owners, privileges and comments of large objects. They are rows, so these statements leave the catalog unchanged.
 
-use sql_catalog::large_objects::LargeObjectTables;
+use sql_catalog::large_objects::{LargeObjectTables, keep_roles};
 use sql_catalog::{Acl, Securable};
 use sql_error::SqlError;
 use sql_execute::large_objects::{LargeObject, LargeObjectStore};
@@ -23,7 +23,18 @@ pub(crate) async fn change_large_object<T>(
 
     let mut object = store.lock(id).await?.ok_or_else(|| LargeObject::missing(id))?;
     let result = change(ddl, &mut object)?;
+    let grantees = object.acl.0.iter().flatten().flat_map(|item| [item.grantee, item.grantor]);
+    let named = Vec::from_iter(grantees.chain([object.owner]));
+    keep_named_roles(ddl, named).await?;
     store.put(&object).await.and(Ok(result))
+}
+
+async fn keep_named_roles(ddl: &mut Ddl<'_>, mut roles: Vec<u32>) -> Result<(), SqlError> {
+    roles.sort_unstable();
+    roles.dedup();
+    roles.retain(|role| ddl.host.locker().0.pin.committed().role(*role).is_some());
+    let transaction = ddl.host.transaction();
+    Box::pin(keep_roles(&ddl.node.manager, &transaction, &roles)).await
 }
 
 /// Gives an object and its owner's privileges to another role.
@@ -46,6 +57,7 @@ pub(crate) async fn comment_on_large_object(
 /// REASSIGN OWNED, for the current database.
 pub(crate) async fn reassign_large_objects(ddl: &mut Ddl<'_>, roles: &[u32], new: u32) -> Result<(), SqlError> {
     let Some(store) = store_of(ddl, ddl.activity.database_id).await? else { return Ok(()) };
+    keep_named_roles(ddl, vec![new]).await?;
     let mut all = store.rows(&store.tables.metadata, None)?;
     while let Some(rows) = all.next().await? {
         for row in &rows {
@@ -92,13 +104,15 @@ pub(crate) async fn drop_large_objects(
 }
 
 /// For DROP ROLE: describes up to `limit` large objects of a database that name a role.
+/// REQUIRES: the role is [locked](sql_catalog::large_objects::lock_role).
 pub(crate) async fn large_objects_naming(
     ddl: &mut Ddl<'_>,
     database_id: u32,
     role: u32,
     limit: usize,
 ) -> Result<Vec<String>, SqlError> {
-    let Some(tables) = LargeObjectTables::of(&ddl.catalog(), database_id) else { return Ok(Vec::new()) };
+    // The first object may be newer than the transaction's catalog.
+    let Some(tables) = LargeObjectTables::of(&ddl.node.manager.current(), database_id) else { return Ok(Vec::new()) };
     let store = LargeObjectStore::new(tables, ddl.host.transaction());
 
     let mut lines = Vec::new();

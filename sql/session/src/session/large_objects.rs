@@ -11,7 +11,7 @@ pub(super) use descriptors::Descriptors;
 use std::ops::Range;
 
 use kv_types::version::Feature;
-use sql_catalog::large_objects::LargeObjectTables;
+use sql_catalog::large_objects::{LargeObjectTables, keep_roles};
 use sql_catalog::pg_catalog::{Context, LargeObjectFunction, has_privilege_on};
 use sql_catalog::{Acl, EnabledRoles, ObjectKind, Privileges};
 use sql_error::{SqlError, code};
@@ -113,6 +113,10 @@ impl<'a> Call<'a> {
             handle.transaction.commit_not_before(shared.database.now()?);
         }
         let store = LargeObjectStore::new(tables, handle.transaction.clone());
+        let is_committed = handle.pin.committed().role(owner).is_some();
+        if is_committed {
+            Box::pin(keep_roles(&shared.manager, &store.transaction, &[owner])).await?;
+        }
 
         let mut collisions = 0;
         let id = loop {
