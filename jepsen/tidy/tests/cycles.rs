@@ -20,7 +20,6 @@ const KNOWN_CYCLES: &[&str] = &[
     "meridian-node::wire::{framed, frontend}",
     "raft-groups::group::{peer, snapshot}",
     "raft-groups::wal::{group_log, queue}",
-    "sql-bind::binder::{call, expression, lock, order, query, scope, window}",
     "sql-bind::tree::{constraints, eval, expr, pruning, rel}",
     "sql-parser::grammar::{call, expression}",
     "sql-session::session::{plan, prepared, utility}",

@@ -27,7 +27,7 @@ const PINNED: [(&str, &str); 17] = [
 
 /// The code that computes values, keys and the names of objects.
 const COMPUTES_STORED_BYTES: [&str; 9] = [
-    "sql/bind/src/binder/names.rs",
+    "sql/bind/src/names.rs",
     "sql/bind/src/tree",
     "sql/execute/src/executor/kernels",
     "sql/extensions/",

@@ -48,7 +48,7 @@ pub use acl::{Acl, AclItem, DefaultPrivileges, ObjectKind, PUBLIC, Privileges, S
 pub use aggregate::{AggregateDefinition, AggregateMode, OperatorDefinition};
 pub use built_in_acl::{BuiltIn, BuiltInAcls};
 pub use cast::{CastDescriptor, UserCast};
-pub use column::{ColumnDescriptor, Identity};
+pub use column::{ColumnDescriptor, Identity, NotNullOptions};
 pub use constraint::{CheckDescriptor, Deferrability, Exclusion, ForeignKeyDescriptor, ReferentialAction};
 pub use event_trigger::{DdlEvent, EventTriggerDescriptor};
 pub use header::{CatalogObject, Header, HeaderMut, Kind, Parent};
@@ -58,7 +58,7 @@ pub use index_method::IndexMethod;
 pub use kind::RelationKind;
 pub use locale::{Locale, TextRules};
 pub use naming::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
-pub use not_null::{NotNullConstraint, NotNullOptions};
+pub use not_null::NotNullConstraint;
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };

@@ -12,12 +12,12 @@
 
 use std::sync::Arc;
 
-use kv_types::api::LockStrength;
 use sql_catalog::large_objects::LargeObjectTables;
 use sql_catalog::{Acl, AclItem, ObjectKind, Privileges, Securable, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
+use txn::LockStrength;
 use txn::{GetOptions, OwnWrites, ScanRequest, Transaction};
 
 use crate::codec::{decode_row, key_prefix, row_key, row_value};

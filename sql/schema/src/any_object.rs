@@ -19,11 +19,11 @@ use sql_parser::{HeaderChange, ObjectTarget};
 use self::find::{Action, find};
 use crate::access::role::require_to_manage;
 use crate::context::{CommandTag, Ddl, done};
+use crate::not_null;
 use crate::objects::dependents::drop_objects;
 use crate::objects::drop::require_right_to_drop;
 use crate::objects::large_object::comment_on_large_object;
 use crate::routines::cast;
-use crate::tables::not_null;
 
 /// A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
 pub(crate) async fn comment(

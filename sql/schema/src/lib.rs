@@ -27,6 +27,7 @@ mod host;
 mod indexes;
 pub mod mutation;
 mod names;
+mod not_null;
 mod objects;
 mod placement;
 mod routines;

@@ -9,7 +9,7 @@ pub(crate) mod generated;
 pub(crate) mod index;
 pub(crate) mod inheritance;
 pub(crate) mod lock_table;
-pub(crate) mod not_null;
+
 pub(crate) mod partition_bound;
 pub(crate) mod partition_parts;
 pub(crate) mod retype;

@@ -43,6 +43,7 @@ pub mod json;
 pub mod json_path;
 mod jsonb;
 mod network;
+mod newer_values;
 pub mod numeric;
 mod object_name;
 mod pg_type;

@@ -9,9 +9,9 @@ use sql_types::{Datum, PgType};
 use super::Binder;
 use crate::errors::{Result, fail, refuse_any};
 use crate::expressions::aggregate::{CallOperands, sort_key};
-use crate::expressions::call::{positional_arguments, types_of};
 use crate::expressions::columns::Clause;
 use crate::expressions::composite::row;
+use crate::expressions::overloads::{positional_arguments, types_of};
 use crate::tree::{AggregateCall, Comparison, Expr, Op, Traits};
 
 impl Binder<'_> {

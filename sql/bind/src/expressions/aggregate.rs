@@ -6,10 +6,10 @@ use sql_functions::AggregateFunction;
 use sql_types::{PgType, Type};
 
 use super::ExprBuilder;
-use super::call::{positional_arguments, types_of};
 use super::coerce::check_comparable;
 use super::collation::is_same_key;
 use super::overloads::named_arguments;
+use super::overloads::{positional_arguments, types_of};
 use super::user_aggregate::ChosenAggregate;
 use crate::errors::{Result, fail};
 use crate::tree::{AggregateCall, ColumnId, Expr, FrameBound, SortKey};

@@ -3,7 +3,7 @@
 use sql_catalog::Extension;
 use sql_catalog::definition::{Call, CallSyntax, Callee};
 use sql_catalog::pg_catalog::{self, FunctionEntry, LargeObjectFunction, SizeFunction, StatisticsFunction};
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_functions::{Resolved, no_function};
 use sql_types::{CastContext, Datum, PgType, Type, cast_context};
 
@@ -11,7 +11,7 @@ use super::ExprBuilder;
 use super::coerce::check_comparable;
 use super::literal::string;
 use super::observed::Coercion;
-use super::overloads::{Argument, named_arguments};
+use super::overloads::{Argument, named_arguments, positional_arguments, types_of};
 use super::window::is_window_function;
 use crate::errors::Result;
 use crate::tree::{Advisory, Comparison, Effect, Expr, Op, TransactionFunction};
@@ -285,10 +285,6 @@ pub(crate) fn is_implemented(name: &str) -> bool {
         || sql_functions::exists(name)
 }
 
-pub(crate) fn types_of(args: &[Expr]) -> Vec<Type> {
-    args.iter().map(|arg| arg.ty.clone()).collect()
-}
-
 /// The operator that is also a function of this name, as `+` is `int4pl`, and the types that it takes such arguments as.
 pub(crate) fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'static str, [PgType; 2])> {
     pg_catalog::operators().iter().filter(|operator| operator.function == function).find_map(|operator| {
@@ -302,35 +298,6 @@ pub(crate) fn operator_named(function: &str, given: [PgType; 2]) -> Option<(&'st
 fn fits(given: &[PgType], wanted: &[PgType]) -> bool {
     wanted.len() == given.len()
         && given.iter().zip(wanted).all(|(from, to)| cast_context(*from, *to) == Some(CastContext::Implicit))
-}
-
-/// The arguments of a built-in function in their order. Some functions take them by name too.
-pub(crate) fn positional_arguments(function: &str, call: &Call, values: Vec<Expr>) -> Result<Vec<Expr>> {
-    if call.argument_names.is_empty() {
-        return Ok(values);
-    }
-    let names = Vec::from_iter(call.argument_names.iter().flatten());
-    let count_known = |list: &Vec<sql_functions::Parameter>| {
-        list.iter().skip(values.len() - names.len()).filter(|(own, _)| names.iter().any(|name| name == own)).count()
-    };
-    let Some(parameters) = sql_functions::parameter_lists(function).min_by_key(|list| names.len() - count_known(list))
-    else {
-        return Err(SqlError::unsupported("an argument by name"));
-    };
-
-    let unfit = || SqlError::new(code::UNDEFINED_FUNCTION, format!("function {function} does not take such arguments"));
-    let mut ordered = Vec::<Option<Expr>>::new();
-    for (name, value) in call.argument_names.iter().zip(values) {
-        let place = match name {
-            Some(name) => parameters.iter().position(|(own, _)| own == name).ok_or_else(unfit)?,
-            None => ordered.len(),
-        };
-        ordered.resize(ordered.len().max(place + 1), None);
-        ordered[place].replace(value).map_or(Ok(()), |_| Err(unfit()))?;
-    }
-
-    let or_default = |(place, value): (usize, Option<Expr>)| value.or_else(|| parameters[place].1.map(string));
-    ordered.into_iter().enumerate().map(or_default).collect::<Option<_>>().ok_or_else(unfit)
 }
 
 /// JDBC sends a parameter of type void in the place of each output, and PostgreSQL ignores those.

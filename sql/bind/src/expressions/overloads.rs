@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use sql_catalog::definition::Call;
 use sql_catalog::{Parameter, ParameterMode, RoutineDescriptor};
+use sql_error::{SqlError, code};
 use sql_functions::{FunctionContext, Polymorphism, choose_routine};
 use sql_types::{Datum, PgType, Type};
 
+use super::literal::string;
 use crate::errors::Result;
 use crate::tree::Expr;
 
@@ -138,4 +140,37 @@ fn places(routine: &RoutineDescriptor, args: &[Argument]) -> Option<Vec<usize>> 
         });
     }
     taking.iter().all(|at| places.contains(at) || all[*at].default.is_some()).then_some(places)
+}
+
+pub(crate) fn types_of(args: &[Expr]) -> Vec<Type> {
+    args.iter().map(|arg| arg.ty.clone()).collect()
+}
+
+/// The arguments of a built-in function in their order. Some functions take them by name too.
+pub(crate) fn positional_arguments(function: &str, call: &Call, values: Vec<Expr>) -> Result<Vec<Expr>> {
+    if call.argument_names.is_empty() {
+        return Ok(values);
+    }
+    let names = Vec::from_iter(call.argument_names.iter().flatten());
+    let count_known = |list: &Vec<sql_functions::Parameter>| {
+        list.iter().skip(values.len() - names.len()).filter(|(own, _)| names.iter().any(|name| name == own)).count()
+    };
+    let Some(parameters) = sql_functions::parameter_lists(function).min_by_key(|list| names.len() - count_known(list))
+    else {
+        return Err(SqlError::unsupported("an argument by name"));
+    };
+
+    let unfit = || SqlError::new(code::UNDEFINED_FUNCTION, format!("function {function} does not take such arguments"));
+    let mut ordered = Vec::<Option<Expr>>::new();
+    for (name, value) in call.argument_names.iter().zip(values) {
+        let place = match name {
+            Some(name) => parameters.iter().position(|(own, _)| own == name).ok_or_else(unfit)?,
+            None => ordered.len(),
+        };
+        ordered.resize(ordered.len().max(place + 1), None);
+        ordered[place].replace(value).map_or(Ok(()), |_| Err(unfit()))?;
+    }
+
+    let or_default = |(place, value): (usize, Option<Expr>)| value.or_else(|| parameters[place].1.map(string));
+    ordered.into_iter().enumerate().map(or_default).collect::<Option<_>>().ok_or_else(unfit)
 }

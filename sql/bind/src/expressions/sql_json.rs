@@ -10,7 +10,7 @@ use sql_types::sql_json::{Behavior, Construct, Form, Level, Operand, Output, Pat
 use sql_types::{CastContext, Datum, Field, PgType, Special, Type, json_path};
 
 use super::ExprBuilder;
-use super::call::types_of;
+use super::overloads::types_of;
 use super::volatility::any_part;
 use crate::errors::{Result, fail, refuse_any};
 use crate::tree::{Expr, Op};

@@ -10,9 +10,9 @@ use sql_functions::{AggregateFunction, Polymorphism, no_function};
 use sql_types::{CastContext, Datum, PgType, Type};
 
 use super::ExprBuilder;
-use super::call::types_of;
 use super::literal::string;
 use super::operator::operand;
+use super::overloads::types_of;
 use super::overloads::{Argument, choose, given};
 use crate::errors::{Result, fail};
 use crate::tree::{Expr, FrameBound, Op, RoutineCall, UserAggregate};

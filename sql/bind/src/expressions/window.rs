@@ -8,8 +8,8 @@ use sql_types::{CastContext, PgType, Type, cast_context};
 
 use super::ExprBuilder;
 use super::aggregate::{CallKind, CallOperands, sort_key};
-use super::call::positional_arguments;
 use super::coerce::check_comparable;
+use super::overloads::positional_arguments;
 use crate::errors::{Result, fail};
 use crate::tree::{Expr, Frame, FrameBound, FrameUnits, SortKey, WindowCall, WindowFunction};
 

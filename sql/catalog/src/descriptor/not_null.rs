@@ -5,31 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
 use sql_context::PostgresVersion;
 use sql_context::names::{generated_name, is_named};
 
-use super::{ColumnDescriptor, DomainDefinition, TableDescriptor};
-
-/// The details of a column's NOT NULL constraint.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NotNullOptions {
-    /// `None` for the default name, which also applies while another constraint has this one.
-    #[serde(rename = "name", default, skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// Only new rows are checked, so the column is still `nullable`.
-    #[serde(rename = "not_valid", default, skip_serializing_if = "std::ops::Not::not")]
-    pub not_valid: bool,
-    /// NO INHERIT: child tables do not get it.
-    #[serde(rename = "no_inherit", default, skip_serializing_if = "std::ops::Not::not")]
-    pub no_inherit: bool,
-    /// The table has declared it, so it stays when its parents lose theirs. Irrelevant unless a parent has one.
-    #[serde(rename = "is_local", default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_local: bool,
-    /// Its comment.
-    #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
-    pub comment: Option<String>,
-}
+use super::{ColumnDescriptor, DomainDefinition, NotNullOptions, TableDescriptor};
 
 /// A NOT NULL constraint of a table.
 pub struct NotNullConstraint<'t> {
@@ -39,18 +18,6 @@ pub struct NotNullConstraint<'t> {
     pub name: String,
     /// Its column.
     pub column: &'t ColumnDescriptor,
-}
-
-impl NotNullOptions {
-    /// Whether nothing needs to be stored.
-    pub fn is_default(&self) -> bool {
-        *self == NotNullOptions::default()
-    }
-
-    /// Whether it means more than PostgreSQL 15's `attnotnull` can say.
-    pub fn has_qualifiers(&self) -> bool {
-        self.not_valid || self.no_inherit
-    }
 }
 
 impl ColumnDescriptor {

@@ -15,8 +15,8 @@ use crate::context::Ddl;
 use crate::definitions;
 use crate::definitions::text_search_objects;
 use crate::descriptors::field_names;
+use crate::not_null;
 use crate::objects::ownership;
-use crate::tables::not_null;
 use crate::types::array_dimensions;
 use crate::types::collation;
 

@@ -31,8 +31,6 @@ use sqlparser::ast::{
     RenameTableNameKind,
 };
 
-pub(crate) use constraint::named as constraint_named;
-
 use self::order::{Pass, in_execution_order, pass_of};
 use self::removal::drop_part;
 use self::restrictions::Restrictions;
@@ -314,7 +312,7 @@ async fn alter_once(
             rename_constraint(ddl, &table, &normalize(old_name), normalize(new_name)).await
         }
         Operation::DropConstraint { if_exists, name, drop_behavior } => {
-            match constraint::named(&table, &normalize(name)) {
+            match constraint_named(&table, &normalize(name)) {
                 Err(error) if *if_exists => {
                     ddl.notice(format!("{}, skipping", error.message));
                     Ok(table)
@@ -398,4 +396,11 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
     }
     Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("this ALTER action cannot be performed on relation \"{name}\""))
         .detail(format!("This operation is not supported for {}s.", table.kind())))
+}
+
+/// The OID of a table's constraint.
+pub(crate) fn constraint_named(table: &Table, name: &str) -> Result<u32, SqlError> {
+    let found = table.constraints().find(|(_, own, _)| sql_context::names::is_named(own, name));
+    let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
+    found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))
 }

@@ -6,6 +6,7 @@ use sql_bind::{Site, name_parts, normalize};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{StatisticsDescriptor, StatisticsKind, Table, TableDescriptor, has_distribution};
+use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::{Statement, StatisticsStatement};
 use sqlparser::ast::{Expr, Ident, ObjectName};
@@ -14,7 +15,7 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{draft, resolver};
 use crate::names::{free_name, place, require_create};
 use crate::objects::ownership::{require_to_drop, role_of};
-use crate::tables::alter::tuning::statistics_target;
+
 use crate::tables::inheritance::is_same_expression;
 
 const EXPRESSIONS_AND_TARGETS: Feature = Feature::v6("a statistics object with expressions or a target");
@@ -230,4 +231,18 @@ fn kinds_named(names: &[Ident]) -> Result<Vec<StatisticsKind>, SqlError> {
     };
     let kinds = names.iter().map(normalize).map(named).collect::<Result<Vec<_>, _>>()?;
     Ok(StatisticsKind::ALL.into_iter().filter(|kind| kinds.is_empty() || kinds.contains(kind)).collect())
+}
+
+const STATISTICS_TARGET_MAX: i32 = 10_000;
+
+/// `None` for a negative target, which restores the default.
+pub(crate) fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
+    if target < -1 {
+        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
+    }
+    if target > STATISTICS_TARGET_MAX {
+        let message = format!("lowering statistics target to {STATISTICS_TARGET_MAX}");
+        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+    }
+    u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok()
 }

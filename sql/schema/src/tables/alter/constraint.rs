@@ -9,6 +9,7 @@ use sql_parser::Statement;
 use sql_parser::ddl::TableConstraint;
 use sqlparser::ast::ConstraintCharacteristics;
 
+use super::constraint_named;
 use crate::context::Ddl;
 use crate::definitions::require_execute;
 use crate::indexes::index_definition::{IndexDefinition, deferrability};
@@ -146,7 +147,7 @@ pub(super) async fn alter_foreign_key(
     name: &str,
     asked: ConstraintCharacteristics,
 ) -> Result<Arc<Table>, SqlError> {
-    let id = table.not_null_named(name).map_or_else(|| named(table, name), |found| Ok(found.id))?;
+    let id = table.not_null_named(name).map_or_else(|| constraint_named(table, name), |found| Ok(found.id))?;
     let sets_deferrability = asked.enforced.is_none() || asked.deferrable.is_some() || asked.initially.is_some();
 
     let mut descriptor = table.descriptor().clone();
@@ -180,7 +181,7 @@ pub(super) async fn validate_constraint(
     table: &Arc<Table>,
     name: &str,
 ) -> Result<Arc<Table>, SqlError> {
-    let (id, mut descriptor) = (named(table, name)?, table.descriptor().clone());
+    let (id, mut descriptor) = (constraint_named(table, name)?, table.descriptor().clone());
     if table.checks.iter().any(|check| check.id == id && check.not_enforced)
         || table.foreign_keys.iter().any(|key| key.id == id && key.not_enforced)
     {
@@ -210,7 +211,7 @@ pub(super) async fn rename_constraint(
     old: &str,
     new: String,
 ) -> Result<Arc<Table>, SqlError> {
-    let (id, mut descriptor) = (named(table, old)?, table.descriptor().clone());
+    let (id, mut descriptor) = (constraint_named(table, old)?, table.descriptor().clone());
     if table.all_indexes().any(|index| index.id == id)
         && ddl.context().catalog.relation(table.schema_id, &new).is_some()
     {
@@ -228,11 +229,4 @@ pub(super) async fn rename_constraint(
         .chain(descriptor.foreign_keys.iter_mut().map(|key| (key.id, &mut key.name)));
     names.filter(|(own, _)| *own == id).for_each(|(_, name)| name.clone_from(&new));
     ddl.put_table(descriptor).await
-}
-
-/// The OID of a table's constraint.
-pub(crate) fn named(table: &Table, name: &str) -> Result<u32, SqlError> {
-    let found = table.constraints().find(|(_, own, _)| is_named(own, name));
-    let message = || format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
-    found.map(|(id, ..)| id).ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, message()))
 }

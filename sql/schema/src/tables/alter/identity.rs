@@ -8,10 +8,10 @@ use sql_error::{SqlError, code};
 use sql_parser::{IdentityChange, Statement};
 
 use crate::context::Ddl;
+use crate::not_null::{follows_version_18, incompatible_not_valid};
 use crate::objects::dependents::drop_descriptors;
 use crate::tables::build::table_builder;
 use crate::tables::inheritance::invalid_table;
-use crate::tables::not_null::{follows_version_18, incompatible_not_valid};
 use crate::tables::sequence::{altered, identity_of};
 
 pub(super) async fn alter_identity(

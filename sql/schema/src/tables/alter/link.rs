@@ -11,12 +11,12 @@ use sql_parser::{BoundClause, LinkChange, Statement};
 use sqlparser::ast::ObjectName;
 
 use crate::context::Ddl;
+use crate::not_null::follows_version_18;
 use crate::tables::generated::check_same_kind;
 use crate::tables::inheritance::{
     check_child_column, check_enforced, check_mergeable, check_parent, check_persistence, invalid_object, mismatch,
     remapped, wrong_kind,
 };
-use crate::tables::not_null::follows_version_18;
 use crate::tables::partition_bound::{self, default_tree, strategy_of};
 
 pub(super) async fn change_link(

@@ -13,10 +13,10 @@ use sql_parser::ddl;
 use sqlparser::ast::{AlterColumnOperation, AlterTableOperation as Operation, Ident};
 
 use crate::context::Ddl;
-use crate::tables::inheritance::{invalid_table, wrong_kind};
-use crate::tables::not_null::{
+use crate::not_null::{
     NOT_NULL_CONSTRAINTS, check_name, fixed_inheritance, follows_version_18, incompatible_not_valid, inherit,
 };
+use crate::tables::inheritance::{invalid_table, wrong_kind};
 
 /// Which descendants lose a constraint together with the named table.
 #[derive(Clone, Copy, PartialEq)]
@@ -191,7 +191,7 @@ pub(super) async fn set_inheritance(
     inherits: bool,
 ) -> Result<Arc<Table>, SqlError> {
     let Some(NotNullConstraint { column, .. }) = table.not_null_named(name) else {
-        super::constraint::named(table, name)?;
+        super::constraint_named(table, name)?;
         let message = format!("constraint \"{name}\" of relation \"{}\" is not a not-null constraint", table.name);
         return Err(wrong_kind(message));
     };

@@ -16,9 +16,9 @@ use super::restrictions::inheritable_check;
 use crate::change::Change;
 use crate::change::plan::RowMapping;
 use crate::context::Ddl;
+use crate::not_null;
 use crate::tables::build::{TableBuilder, table_builder};
 use crate::tables::inheritance::{check_child_column, invalid_table, is_of_other_session, mismatch, remapped};
-use crate::tables::not_null;
 
 /// The IDs of a table and of the descendants that these subcommands may change. The user must own them all.
 pub(super) fn affected_tables(

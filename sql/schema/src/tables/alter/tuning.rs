@@ -6,12 +6,12 @@ use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescri
 use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::{TableChange, TuningChange};
+
+use crate::tables::statistics::statistics_target;
 use sqlparser::ast::{AlterTableOperation, Ident};
 
 use crate::indexes::storage_parameters::{self, Target};
 use crate::tables::build::storage_letter;
-
-const STATISTICS_TARGET_MAX: i32 = 10_000;
 
 /// The table with a changed hint on one of its columns.
 pub(super) fn with_tuned_column(
@@ -86,16 +86,4 @@ pub(super) fn tune_index(
         }
     }
     Ok(())
-}
-
-/// `None` for a negative target, which restores the default.
-pub(crate) fn statistics_target(target: i32, session: &Activity) -> Option<u16> {
-    if target < -1 {
-        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("statistics target {target} is too low")));
-    }
-    if target > STATISTICS_TARGET_MAX {
-        let message = format!("lowering statistics target to {STATISTICS_TARGET_MAX}");
-        session.warn(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
-    }
-    u16::try_from(target.min(STATISTICS_TARGET_MAX)).ok()
 }

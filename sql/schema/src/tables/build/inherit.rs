@@ -12,11 +12,11 @@ use sql_parser::TableElement;
 use sql_parser::ddl::{ColumnDef, ColumnOption};
 
 use super::{TableBuilder, check_constraint_name};
+use crate::not_null::{self, follows_version_18};
 use crate::tables::generated::check_same_kind;
 use crate::tables::inheritance::{
     check_enforced, check_mergeable, check_same_type, is_same_expression, mismatch, remapped,
 };
-use crate::tables::not_null::{self, follows_version_18};
 
 impl TableBuilder<'_> {
     /// Adds the names and types of a parent's columns.

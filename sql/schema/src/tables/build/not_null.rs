@@ -3,7 +3,7 @@
 use sql_error::{SqlError, code};
 
 use super::TableBuilder;
-use crate::tables::not_null::{check_name, conflicting_inheritance, follows_version_18};
+use crate::not_null::{check_name, conflicting_inheritance, follows_version_18};
 
 impl TableBuilder<'_> {
     /// Several declarations for one column are one constraint.

@@ -6,7 +6,7 @@ use sql_catalog::{Catalog, TableDescriptor};
 use sql_error::SqlError;
 
 use crate::context::Ddl;
-use crate::tables::not_null::follows_version_18;
+use crate::not_null::follows_version_18;
 
 /// Makes the inherited identities of a table and of its partitions those of their parents.
 pub(super) async fn follow_parents(ddl: &mut Ddl<'_>, root: u32) -> Result<(), SqlError> {

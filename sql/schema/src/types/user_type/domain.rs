@@ -23,7 +23,7 @@ use crate::change::type_change::Alteration;
 use crate::context::Ddl;
 use crate::definitions::{functions, require_execute, resolve_expression};
 use crate::names::free_name;
-use crate::tables::not_null::{NOT_NULL_CONSTRAINTS, follows_version_18};
+use crate::not_null::{NOT_NULL_CONSTRAINTS, follows_version_18};
 
 const ROUTINES_IN_CHECKS: Feature = Feature::catalog_v5("a procedural function in a domain constraint");
 
