@@ -2,7 +2,7 @@
 
 use sql_bind::normalize;
 use sql_catalog::{Catalog, CheckDescriptor, Table};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_parser::TableChange;
 use sqlparser::ast::{AlterColumnOperation, AlterTableOperation as Operation, Ident};
 
@@ -42,6 +42,7 @@ impl<'a> Restrictions<'a> {
                 Err(SqlError::unsupported("DROP EXPRESSION without the child tables"))
             }
             TableChange::DropExpression(name, _) => self.check_shared_column(name, "drop the generation expression of"),
+            TableChange::SetExpression(name, _) => self.check_unreferenced_above(&normalize(name)),
             TableChange::Sql(operation) => self.check_operation(operation),
             _ => Ok(()),
         }
@@ -116,6 +117,25 @@ impl<'a> Restrictions<'a> {
             let inside = member.parents.iter().filter(|id| tree.iter().any(|other| other.id == **id));
             if count(self.catalog, member, name) > inside.count() {
                 return Err(invalid_table(format!("cannot {verb} inherited {kind} \"{name}\"")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A foreign key to a partitioned table is validated only when that table changes, not when one of its partitions does.
+    fn check_unreferenced_above(&self, name: &str) -> Result<(), SqlError> {
+        for (_, key) in self.catalog.references_to(self.table.id) {
+            let above = self.catalog.table(key.referenced_table).filter(|above| above.id != self.table.id);
+            if let Some(above) = above
+                && above.column(name).is_some_and(|column| key.referenced_columns.contains(&column.id))
+            {
+                let message = format!(
+                    "cannot change the expression of column \"{name}\" of a partition because constraint \"{}\" \
+                    references it",
+                    key.name
+                );
+                return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .hint(format!("Alter the partitioned table \"{}\" instead.", above.name)));
             }
         }
         Ok(())
