@@ -144,7 +144,8 @@ fn is_newly_required(old: &Table, column: &ColumnDescriptor, subcommand: &TableC
     let reaches_children = !only || old.is_partitioned();
     match subcommand {
         TableChange::Sql(Operation::AlterColumn { column_name, op: SetNotNull }) => {
-            reaches_children && normalize(column_name) == column.name
+            // A constraint cannot become valid while its copies are not.
+            (reaches_children || former.not_null.not_valid) && normalize(column_name) == column.name
         }
         TableChange::AddConstraint { constraint: TableConstraint::PrimaryKey(_), .. }
         | TableChange::AddUsingIndex { .. } => reaches_children && is_new,
