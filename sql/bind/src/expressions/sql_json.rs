@@ -93,7 +93,11 @@ impl ExprBuilder<'_> {
         args.insert(1, Expr::constant(result, ty.clone()));
         let mut function = sql_functions::resolve(name, &types_of(&args))?;
         function.result = ty.clone();
-        Ok(Expr::new(Op::Call(Arc::new(function)), args, ty))
+
+        // The result does not take the collation of an operand.
+        let mut value = Expr::new(Op::Call(Arc::new(function)), args, ty.clone());
+        value.ty = ty;
+        Ok(value)
     }
 
     fn json_path(&mut self, path: Expr) -> Result<Expr> {
