@@ -184,7 +184,12 @@ impl<'a> Context<'a> {
             Behavior::EmptyObject => self.convert("{}".parse::<Jsonb>()?.root(), request),
             Behavior::Default(index) => match self.operands.get(index)? {
                 (value, ty) if ty == request.ty.base || value.is_null() => Ok(value.clone()),
-                (Datum::Jsonb(value), _) => self.convert(value.root(), request),
+                (Datum::Jsonb(value), _) => match value.root().as_str() {
+                    Some(text) if request.function == PathFunction::Value && request.ty.base != PgType::Json => {
+                        parse_text(text, request.ty.base, request.ty.typmod, self.operands.call.settings())
+                    }
+                    _ => self.convert(value.root(), request),
+                },
                 _ => return Err(Construct::invalid()),
             },
         };
