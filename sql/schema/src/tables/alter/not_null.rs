@@ -47,8 +47,11 @@ pub(super) async fn apply(
         Operation::DropConstraint { name, if_exists, .. }
             if let Some(NotNullConstraint { column, .. }) = named(name) =>
         {
-            // A script for version 15 means a check that it may have given this name.
-            if *if_exists && !is_strict && column.not_null.name.is_none() && !column.not_null.has_qualifiers() {
+            // A script for version 15 means a check that it may have given this name. A rename or LIKE stores default names.
+            let has_default_name = column.not_null.name.as_ref().is_none_or(|stored| {
+                stored.trim_end_matches(|last: char| last.is_ascii_digit()).ends_with("_not_null")
+            });
+            if *if_exists && !is_strict && has_default_name && !column.not_null.has_qualifiers() {
                 return Ok(None);
             }
             remove(ddl, table, column, only, true).await?
