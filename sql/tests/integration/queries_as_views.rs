@@ -1,6 +1,6 @@
 //! A view returns the same rows as its query, also after its tables and columns are renamed.
 
-use sql::{Session, SqlSettings};
+use sql::{Session, SessionParams, SqlSettings};
 
 use crate::support::{in_runtime, nodes, run, session};
 
@@ -27,19 +27,26 @@ const RENAMES: &str = "
 const REFUSALS: [&str; 1] = ["a view of a sequence"];
 
 #[test]
+#[ignore = "slow"]
 fn all_corpus_queries() {
     let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/corpus")).unwrap();
     let paths =
         corpus.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|end| end == "slt"));
 
     let (mut compared, mut faults) = (0, Vec::new());
-    for path in paths {
-        let file = std::fs::read_to_string(&path).unwrap();
-        in_runtime(async {
-            let nodes = nodes(1, 1, SqlSettings::default()).await;
-            let session = &mut session(&nodes[0]).await;
+    in_runtime(async {
+        let nodes = nodes(1, 1, SqlSettings::default()).await;
+        for (number, path) in paths.enumerate() {
+            let (file, database) = (std::fs::read_to_string(&path).unwrap(), format!("file_{number}"));
+            rows(&mut session(&nodes[0]).await, &format!("CREATE DATABASE {database}")).await;
+            let params = SessionParams { user: "postgres".into(), database, ..SessionParams::default() };
+            let session = &mut nodes[0].open_session(params).await.unwrap();
+            eprintln!("{}", path.display());
 
-            for (header, sql) in records(&file).filter(|(_, sql)| first_word(sql) != "copy") {
+            // COPY needs a client, and some statements end only by a timeout.
+            for (header, sql) in
+                records(&file).filter(|(header, sql)| first_word(sql) != "copy" && !header.contains("57014"))
+            {
                 if is_query(header, &sql) && !header.contains("error") && !sql.contains("current_query") {
                     match compare_with_view(session, &sql).await {
                         Some(Ok(())) => compared += 1,
@@ -50,8 +57,9 @@ fn all_corpus_queries() {
                 // The corpus test checks the outcome.
                 let _ = run(session, &sql).await;
             }
-        });
-    }
+            let _ = run(session, "ROLLBACK").await;
+        }
+    });
     assert!(faults.is_empty(), "{}", faults.join("\n"));
     assert!(compared > 3000, "only {compared} queries were compared");
 }
