@@ -41,7 +41,6 @@ fn all_corpus_queries() {
             rows(&mut session(&nodes[0]).await, &format!("CREATE DATABASE {database}")).await;
             let params = SessionParams { user: "postgres".into(), database, ..SessionParams::default() };
             let session = &mut nodes[0].open_session(params).await.unwrap();
-            eprintln!("{}", path.display());
 
             // COPY needs a client, and some statements end only by a timeout.
             for (header, sql) in

@@ -299,19 +299,19 @@ fn write(golden: &mut Golden) -> Write {
         query: Some(QUERY),
         conflict,
     };
-    golden.json("Insertion with OVERRIDING USER VALUE", Insertion { overrides_user_value: true, ..insertion.clone() });
+    golden.json("Insertion, with OVERRIDING USER VALUE", Insertion { overrides_user_value: true, ..insertion.clone() });
     let insertion = golden.json("Insertion", insertion);
     let when =
         WhenClause { has_target: true, lacks_source: false, condition: Some(NODE), action: Some(WriteAction::Delete) };
-    golden.json("WhenClause BY SOURCE", WhenClause { lacks_source: true, ..when.clone() });
+    golden.json("WhenClause, BY SOURCE", WhenClause { lacks_source: true, ..when.clone() });
     let when = golden.json("WhenClause", when);
     golden.json_variants(variants! { WriteAction: Insert(insertion), Update(assignments), Delete, Merge(vec![when]) });
 
     let returning = Some(vec![("id".into(), NODE)]);
-    golden.json("SortKey with USING", SortKey { is_bytewise: true, ..sort_key(NODE) });
+    golden.json("SortKey, with USING", SortKey { is_bytewise: true, ..sort_key(NODE) });
     let (from, filter, action) = (vec![RANGE], Some(NODE), WriteAction::Delete);
     let write = Write { target: RANGE, from, filter, cursor: None, action, returning, old: None, new: None };
     let cursor = Some("c".into());
-    golden.json("Write of version 6", Write { cursor, old: Some(RANGE), new: Some(RANGE), ..write.clone() });
+    golden.json("Write, of version 6", Write { cursor, old: Some(RANGE), new: Some(RANGE), ..write.clone() });
     golden.json("Write", write)
 }
