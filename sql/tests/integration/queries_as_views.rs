@@ -23,8 +23,8 @@ const RENAMES: &str = "
     SELECT format('ALTER TABLE %s RENAME TO renamed_%s', oid::regclass, oid)
     FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r'";
 
-/// The queries that a view cannot hold, by the start of the error. They read a sequence.
-const REFUSALS: [&str; 1] = ["a view of a sequence"];
+/// The queries that a view cannot hold, by a part of their 0A000 error.
+const REFUSALS: [&str; 2] = ["a view of a sequence", "of a parent's and a child's whole rows"];
 
 #[test]
 #[ignore = "slow"]
@@ -76,13 +76,17 @@ async fn compare_with_view(session: &mut Session, query: &str) -> Option<Result<
         run(session, &query).await.ok()?;
         match run(session, &format!("CREATE TEMP VIEW as_view AS {query}")).await {
             Err(error) if error.code == sql_error::code::READ_ONLY_SQL_TRANSACTION => return None,
-            Err(error) if REFUSALS.iter().any(|start| error.message.contains(start)) => return None,
+            Err(error) if REFUSALS.iter().any(|part| error.message.contains(part)) => return None,
             Err(error) => return Some(Err(error.to_string())),
             Ok(_) => {}
         }
 
         let before = run(session, &query).await.ok()?;
         let of_view = run(session, "TABLE as_view").await;
+        if format!("{of_view:?}").contains("TABLE as_view") {
+            // It returns the text of its own statement.
+            return None;
+        }
         let is_stable = of_view.is_err() || run(session, &query).await.ok()? == before;
         is_stable.then(|| if of_view.as_ref().ok() == Some(&before) { Ok(()) } else { Err(format!("{of_view:?}")) })
     };
