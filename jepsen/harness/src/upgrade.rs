@@ -56,7 +56,7 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE endless (span interval); INSERT INTO endless VALUES ('infinity')",
     "CREATE TABLE paths (path jsonpath[]); INSERT INTO paths VALUES (ARRAY['$.a.integer()'::jsonpath])",
     "CREATE TABLE endless_default (span interval DEFAULT '-infinity')",
-    "CREATE VIEW hexadecimal_path AS SELECT '[1]'::jsonb @? '$[0x0]' AS found",
+    "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW any_one AS SELECT any_value(1)",
     "CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)",
 ];
