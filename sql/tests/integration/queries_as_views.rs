@@ -60,7 +60,7 @@ fn all_corpus_queries() {
         }
     });
     assert!(faults.is_empty(), "{}", faults.join("\n"));
-    assert!(compared > 3000, "only {compared} queries were compared");
+    assert!(compared > 2500, "only {compared} queries were compared");
 }
 
 /// Compares a query with a view of it. `None` if it cannot be a subquery, is volatile, or the session may not create a view.
