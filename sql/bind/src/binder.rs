@@ -45,6 +45,7 @@ mod window;
 mod with;
 mod written;
 mod xmax;
+mod xmin;
 
 pub use call::ProcedureCall;
 pub use define::Site;
@@ -134,6 +135,8 @@ struct TreeState {
     last_field: Option<(NodeId, Expr)>,
     /// The nodes that several tests share, each with what stands for its value.
     shared: Vec<(NodeId, Expr)>,
+    /// The nodes whose value is a row's `xmin`.
+    xmin_nodes: Vec<NodeId>,
 }
 
 impl<'a> Binder<'a> {

@@ -77,8 +77,6 @@ pub struct ExprBuilder<'a> {
     pub measures_relations: bool,
     /// Whether the system column `xmin` has been named so far.
     pub(crate) reads_xmin: bool,
-    /// Whether it has asked for the current snapshot or the status of a transaction.
-    pub(crate) reads_transactions: bool,
     /// How many levels views and inlined functions may add to the statement's own.
     pub view_levels: usize,
     /// The current clause of each enclosing query, the innermost last. Never empty.
@@ -128,7 +126,6 @@ impl<'a> ExprBuilder<'a> {
             uses_advisory_locks: false,
             measures_relations: false,
             reads_xmin: false,
-            reads_transactions: false,
             view_levels: 0,
             clauses: vec![Clause::default()],
             rights,

@@ -36,8 +36,8 @@ pub(crate) async fn call(
         TransactionFunction::Snapshot => snapshot(running, ty).await,
         TransactionFunction::Status => status(running, &args[0]).await,
         TransactionFunction::Age => age(running, args[0].as_i64().unwrap_or_default() as u32).await.map(Datum::Int4),
-        TransactionFunction::RowAge => Err(SqlError::unsupported("the age of a row's xmin")
-            .detail("Rows do not store a transaction ID, so xmin is a hash of their values.")
+        TransactionFunction::RefuseXmin => Err(SqlError::unsupported("using a row's xmin as a transaction ID")
+            .detail("Rows do not store a transaction ID, so xmin is a hash of their values, and has no order or age.")
             .hint("Add a column whose default is pg_current_xact_id().")),
     }
 }

@@ -19,7 +19,7 @@ impl Binder<'_> {
         }
 
         let node = &tree[id];
-        level(|| match &node.kind {
+        let value = level(|| match &node.kind {
             NodeKind::Column(_)
             | NodeKind::WholeRow(_)
             | NodeKind::SystemColumn(..)
@@ -52,7 +52,8 @@ impl Binder<'_> {
             NodeKind::Field(field) => self.field(tree, id, field),
             NodeKind::Operator { symbol, .. } => self.lower_operator(tree, node, symbol),
             _ => self.expressions(tree, &node.args).and_then(|args| self.exprs.operation(tree, node, args)),
-        })
+        });
+        value.map(|value| self.guard_xmin(id, node, value))
     }
 
     pub(crate) fn expressions(&mut self, tree: &Tree, ids: &[NodeId]) -> Result<Vec<Expr>> {
@@ -80,7 +81,9 @@ impl Binder<'_> {
     /// An argument with its implicit cast, so that an overload added by a later release cannot take the call.
     pub(super) fn argument(&mut self, tree: &Tree, id: NodeId) -> Result<Expr> {
         match &tree[id] {
-            node if node.kind == NodeKind::ImplicitCast && !node.ty.base.is_row() => self.implicit_cast(tree, node),
+            node if node.kind == NodeKind::ImplicitCast && !node.ty.base.is_row() => {
+                self.implicit_cast(tree, node).map(|value| self.guard_xmin(id, node, value))
+            }
             _ => self.expression(tree, id),
         }
     }

@@ -206,6 +206,7 @@ impl Binder<'_> {
             RangeKind::Owner => return Err(SqlError::internal("a definition's own table is in FROM")),
         };
 
+        self.mark_xmin_columns(&rel);
         self.match_range(tree, id, &mut item);
         self.scope().items.push(item);
         Ok(rel)

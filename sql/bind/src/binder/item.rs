@@ -72,7 +72,6 @@ impl Binder<'_> {
             NodeKind::SystemColumn(_, name) if name == "xmax" => return self.xmax(),
             NodeKind::SystemColumn(range, name) => {
                 self.exprs.reads_xmin |= name == "xmin";
-                self.exprs.refuse_xmin_as_id()?;
                 let item = self.range_item(tree, *range).ok_or_else(|| missing("relation"))?;
                 let absent = || SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
                 let value = self.system_column(item, name).ok_or_else(absent)?;

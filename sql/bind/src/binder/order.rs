@@ -116,7 +116,7 @@ impl Binder<'_> {
         let mut lower = |key: Key| {
             let (key, place) = self.key_expr(tree, key, outputs)?;
             places.push(place.or_else(|| outputs.iter().position(|output| is_same_key(&output.expr, &key))));
-            check_comparable(&key.ty, "ordering").map(|()| key)
+            check_comparable(&key.ty, "ordering").map(|()| self.guard_xmin_order(key))
         };
 
         let mut ordering = Ordering::default();

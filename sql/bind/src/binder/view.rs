@@ -186,7 +186,6 @@ impl Binder<'_> {
         self.exprs.uses_advisory_locks |= inner.exprs.uses_advisory_locks;
         self.exprs.measures_relations |= inner.exprs.measures_relations;
         self.exprs.reads_xmin |= inner.exprs.reads_xmin;
-        self.exprs.reads_transactions |= inner.exprs.reads_transactions;
         self.exprs.calls_routines |= inner.exprs.calls_routines;
         self.exprs.changes_settings |= inner.exprs.changes_settings;
         self.exprs.view_levels = self.exprs.view_levels.max(inner.exprs.view_levels);

@@ -89,22 +89,8 @@ impl ExprBuilder<'_> {
         self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 
-    /// A row's `xmin` is a hash, so a statement that relates it to real transaction IDs would get arbitrary answers.
-    pub(crate) fn refuse_xmin_as_id(&self) -> Result<()> {
-        if self.reads_xmin && self.reads_transactions {
-            return Err(SqlError::unsupported("xmin in a statement that reads a snapshot or a transaction's status")
-                .hint("Store pg_current_xact_id() in a column of type xid8."));
-        }
-        Ok(())
-    }
-
     pub(crate) fn built_in_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         self.require_execute(name, &args)?;
-        if matches!(name, "pg_current_snapshot" | "txid_current_snapshot" | "pg_xact_status" | "txid_status") {
-            self.reads_transactions = true;
-            self.refuse_xmin_as_id()?;
-        }
-
         match (name, &args[..]) {
             ("nullif", [_, _]) => self.null_if(args.remove(0), args.remove(0)),
             ("coalesce", [_, ..]) => self.coalesce(args),
@@ -113,7 +99,9 @@ impl ExprBuilder<'_> {
                 self.call("to_char", vec![now, string("Dy Mon DD HH24:MI:SS.US YYYY TZ")])
             }
 
-            ("age", [id]) if id.ty.base == PgType::Xid => Ok(age(self, args.remove(0))),
+            ("age", [id]) if id.ty.base == PgType::Xid => {
+                Ok(Expr::new(Op::Effect(Effect::Transaction(TransactionFunction::Age)), args, PgType::Int4))
+            }
             ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if let Some(declared) = self.declared_row_type(&only.ty) => {
                 let row = self.coerce(only.clone(), declared)?;
@@ -343,28 +331,4 @@ pub(crate) fn built_in_accepts(name: &str, types: &[Type], has_names: bool) -> b
     signatures.is_empty()
         || signatures.iter().any(|own| fits(&own.inputs))
         || EFFECTS.iter().any(|(known, inputs, ..)| *known == name && fits(inputs))
-}
-
-/// `age(xid)`. That of `xmin` is refused only for an actual row, so that migrations of empty tables work.
-///
-/// Once a statement has named `xmin`, any `xid` that a subquery, view or CTE computes is taken for it.
-fn age(exprs: &ExprBuilder<'_>, id: Expr) -> Expr {
-    let is_stored = |column: usize| {
-        let origin = exprs.columns.get(column).and_then(|info| info.origin.as_ref());
-        origin.is_some_and(|(table, _)| !table.is_plain_view())
-    };
-
-    let mut is_hash = false;
-    id.walk(&mut |part| {
-        let may_be_xmin = exprs.reads_xmin && part.ty.base == PgType::Xid;
-        is_hash |= match &part.op {
-            Op::Call(function) => function.name == sql_functions::XMIN_OF,
-            Op::Column(column) => may_be_xmin && !is_stored(*column),
-            Op::Subquery(_) => may_be_xmin,
-            _ => false,
-        };
-    });
-
-    let function = if is_hash { TransactionFunction::RowAge } else { TransactionFunction::Age };
-    Expr::new(Op::Effect(Effect::Transaction(function)), vec![id], PgType::Int4)
 }

@@ -22,12 +22,14 @@ pub struct ColumnInfo {
     pub(crate) refusal: Option<Arc<sql_error::SqlError>>,
     /// Where its use is recorded.
     pub(crate) past_read: Option<Arc<RelationRead>>,
+    /// Whether it holds a row's `xmin`, which is a hash.
+    pub(crate) is_xmin: bool,
 }
 
 impl From<Type> for ColumnInfo {
     /// Of a plan that is made without a binder.
     fn from(ty: Type) -> Self {
-        ColumnInfo { ty, origin: None, depth: 0, refusal: None, past_read: None }
+        ColumnInfo { ty, origin: None, depth: 0, refusal: None, past_read: None, is_xmin: false }
     }
 }
 
@@ -101,7 +103,7 @@ impl ExprBuilder<'_> {
     pub(crate) fn new_column(&mut self, ty: impl Into<Type>) -> ColumnId {
         // Outside the query that has the COLLATE clause, a collation is implicit.
         let ty = Type { has_explicit_collation: false, ..ty.into() };
-        self.columns.push(ColumnInfo { ty, origin: None, depth: self.depth(), refusal: None, past_read: None });
+        self.columns.push(ColumnInfo { depth: self.depth(), ..ColumnInfo::from(ty) });
         self.columns.len() - 1
     }
 

@@ -83,8 +83,8 @@ pub enum TransactionFunction {
     Status,
     /// `age(xid)`.
     Age,
-    /// `age` of a row's `xmin`, which is only a hash. It fails if it is evaluated.
-    RowAge,
+    /// Stands around a value that takes a row's `xmin` for a transaction ID. It fails unless that value is NULL.
+    RefuseXmin,
 }
 
 impl TransactionFunction {
@@ -95,7 +95,8 @@ impl TransactionFunction {
             TransactionFunction::IdIfAssigned => "pg_current_xact_id_if_assigned",
             TransactionFunction::Snapshot => "pg_current_snapshot",
             TransactionFunction::Status => "pg_xact_status",
-            TransactionFunction::Age | TransactionFunction::RowAge => "age",
+            TransactionFunction::Age => "age",
+            TransactionFunction::RefuseXmin => "refuse_xmin",
         }
     }
 }

@@ -19,7 +19,7 @@ fn a_node_whose_gate_opens_late_records_its_commits() {
 }
 
 #[test]
-fn the_age_of_xmin_is_refused_wherever_it_comes_from() {
+fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
     in_runtime(async {
         let [one, _two] = two_nodes().await;
         let mut client = session(&one).await;
@@ -32,12 +32,24 @@ fn the_age_of_xmin_is_refused_wherever_it_comes_from() {
             "SELECT age(y) FROM v",
             "SELECT txid_visible_in_snapshot(xmin::text::bigint, txid_current_snapshot()) FROM t",
             "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint < xmin::text::bigint FROM t",
+            "SELECT x FROM t WHERE xmin::text::bigint >= 3",
+            "SELECT x FROM t WHERE (1::bigint << 32 | xmin::text::bigint) BETWEEN 3 AND 4",
+            "SELECT x FROM t WHERE xmin::text = txid_current()::text",
+            "SELECT x FROM t ORDER BY xmin::text::bigint",
+            "SELECT max(n) FROM (SELECT 1 AS n UNION SELECT y::text::bigint FROM v) s",
             "SELECT age((SELECT xmin FROM t))",
             "SELECT age(coalesce(xmin, x)) FROM t",
             "SELECT age(b.xmin) FROM t a LEFT JOIN t b ON true",
         ] {
             assert_eq!(run(&mut client, query).await.expect_err(query).code, "0A000", "{query}");
         }
-        run(&mut client, "SELECT xmin, age(x) FROM t").await.expect("a stored ID has an age");
+
+        for query in [
+            "SELECT xmin, age(x), pg_current_snapshot() FROM t",
+            "SELECT xmin::text::bigint > 0, length(xmin::text) > 1 FROM t WHERE xmin::text::bigint <> 3",
+            "SELECT max(xmin::text::bigint) FROM t WHERE x = '4'",
+        ] {
+            run(&mut client, query).await.expect(query);
+        }
     });
 }
