@@ -26,7 +26,7 @@ FROM information_schema.table_constraints WHERE table_schema = 'public' ORDER BY
 SELECT * FROM unenforced ORDER BY 1;
 
 SELECT * FROM products ORDER BY code;
-INSERT INTO products (code, name, net) VALUES ('c', 'Cup', 1) RETURNING uuid_extract_version(id), gross, cents;
+INSERT INTO products (code, name, net, details) VALUES ('c', 'Cup', 1, '{}') RETURNING uuid_extract_version(id), gross, cents;
 INSERT INTO products (code, net) VALUES ('d', 1);
 INSERT INTO products (name, net) VALUES ('Dish', 1);
 UPDATE products SET net = 20 WHERE code = 'a' RETURNING old.gross, new.gross;

@@ -35,6 +35,7 @@ use sql_catalog::definition::{Body, Constant, NodeKind, Root, Tree};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{RoutineDescriptor, TableDescriptor};
 use sql_types::PgType;
+use sql_types::sql_json::Form;
 
 pub(crate) use expression::sort_order;
 use names::Namespace;
@@ -85,6 +86,7 @@ pub(crate) fn index_key(context: &Context, tree: &Tree, table: &TableDescriptor,
     let key = print(context, tree, Some(table), style, |scope| {
         let is_bare = match &scope.tree[root].kind {
             NodeKind::Call(function) => call::user_operator(context, function).is_none(),
+            NodeKind::SqlJson(construct) => matches!(construct.form, Form::Path(_)),
             kind => matches!(kind, NodeKind::Column(_)),
         };
         layout::parenthesize(!is_bare, expression::uncast(scope, root))

@@ -99,6 +99,7 @@ impl Resolver<'_> {
             (construct.skips_nulls, "_strict"),
         ];
         call.callee = Callee::BuiltIn(parts.iter().filter(|(is_there, _)| *is_there).map(|(_, part)| *part).collect());
+        call.syntax = CallSyntax::Standard;
         Ok(Returning(returning))
     }
 

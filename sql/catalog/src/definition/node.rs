@@ -286,7 +286,7 @@ pub enum CallSyntax {
     #[serde(rename = "keyword")]
     Keyword,
     /// The SQL standard's notation for `timezone`, `extract`, `position`, `substring`, `overlay`, `btrim`, `ltrim` or
-    /// `rtrim`. The arguments are in the function's order.
+    /// `rtrim`, or for `json_agg`, `json_object_agg` or a variant. The arguments are in the function's order.
     #[serde(rename = "standard")]
     Standard,
     /// `value operator ANY (array)` with a user-defined operator. Needs cluster version 6.

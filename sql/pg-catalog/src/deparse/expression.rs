@@ -15,6 +15,7 @@ use super::names::MISSING;
 use super::precedence::{compares_rows, is_function_cast, left_chain, needs_parentheses, without_implicit_casts};
 use super::qualifier::operator_name;
 use super::scope::Scope;
+use super::sql_json;
 
 /// A longer chain such as `a + b + c` gets no inner parentheses. They count towards the depth limit when it is restored.
 const NESTED_CHAIN_MAX: usize = 100;
@@ -138,16 +139,14 @@ fn operation(scope: Scope<'_>, node: &Node) -> String {
         NodeKind::All(symbol) => quantified(scope, node, symbol, "ALL"),
         NodeKind::Subquery(kind, query) => subquery(scope, args, kind, *query),
         NodeKind::Case { has_operand, .. } => case(scope, args, *has_operand),
-        NodeKind::Call(function) => call(scope, node, function),
+        NodeKind::Call(function) => call(scope, node, function, &node.ty),
         NodeKind::Array if args.is_empty() => format!("ARRAY[]::{}", scope.type_name(&node.ty)),
         NodeKind::Array => format!("ARRAY[{}]", list(scope, args)),
         NodeKind::Row => format!("ROW({})", comma_separated(args.iter().map(|id| list_entry(scope, *id)))),
-        NodeKind::SqlJson(construct) => super::sql_json::construct(
-            scope,
-            node,
-            construct,
-            &Vec::from_iter(args.iter().map(|id| uncast(scope, *id))),
-        ),
+        NodeKind::SqlJson(construct) => match sql_json::serialized_aggregate(scope.tree, node) {
+            Some((aggregate, function)) => call(scope, aggregate, function, &node.ty),
+            None => sql_json::construct(scope, node, construct, expression),
+        },
         NodeKind::Field(reference) => field(scope, args[0], reference),
         NodeKind::Subscripts(brackets) => subscripts(scope, args, brackets),
     }
@@ -281,7 +280,8 @@ fn case(scope: Scope<'_>, args: &[NodeId], has_operand: bool) -> String {
     text + &scope.line(0) + "END"
 }
 
-fn call(scope: Scope<'_>, node: &Node, call: &Call) -> String {
+/// `returning` is the result type of an SQL/JSON aggregate.
+fn call(scope: Scope<'_>, node: &Node, call: &Call, returning: &sql_types::Type) -> String {
     if let CallSyntax::Any | CallSyntax::All = call.syntax {
         let symbol = user_operator_name(scope.context, call).unwrap_or_else(|| MISSING.to_owned());
         let quantifier = if call.syntax == CallSyntax::All { "ALL" } else { "ANY" };
@@ -295,12 +295,14 @@ fn call(scope: Scope<'_>, node: &Node, call: &Call) -> String {
         }
         _ => expression(scope, *id),
     };
-    let args = Vec::from_iter(node.args.iter().map(argument));
     let order_by = match &call.order_by[..] {
         [] => String::new(),
         keys => format!(" ORDER BY {}", sort_keys(keys, |id| key(scope, id))),
     };
-    let mut text = invocation(scope, node, call, &args, &order_by);
+    let mut text = match sql_json::aggregate_name(call) {
+        Some(name) => sql_json::aggregate(scope, node, name, &order_by, returning, expression),
+        None => invocation(scope, node, call, &Vec::from_iter(node.args.iter().map(argument)), &order_by),
+    };
 
     if !call.within_group.is_empty() {
         text += &format!(" WITHIN GROUP (ORDER BY {})", sort_keys(&call.within_group, |id| key(scope, id)));

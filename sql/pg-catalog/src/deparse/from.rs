@@ -5,12 +5,14 @@ use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::pg_catalog::{stored_table, table};
 use sql_context::names::quote_identifier;
 use sql_error::stack::level;
+use sql_types::sql_json::Form;
 
 use super::expression::{expression, list, uncast};
 use super::layout::{QUERY_INDENT, comma_separated, parenthesize, when};
 use super::names::{MISSING, default_name};
 use super::normalize::has_columns;
 use super::scope::Scope;
+use super::sql_json::form_of;
 
 /// One item. `scope` has the indentation of its SELECT.
 pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
@@ -67,6 +69,9 @@ fn alias(scope: Scope<'_>, id: RangeId) -> String {
 
     let (has_column_list, types) = match &range.kind {
         kind if lists_definitions(kind) => (true, &[][..]),
+        RangeKind::Functions { calls, .. } if matches!(form_of(&scope.tree[calls[0]]), Some(Form::Table(_))) => {
+            (entry.needs_column_aliases(), &[][..])
+        }
         RangeKind::Functions { column_types, .. } => (true, &column_types[..]),
         RangeKind::Subquery { .. } | RangeKind::Cte(_) if !range.column_aliases.is_empty() => (true, &[][..]),
         _ => (entry.needs_column_aliases(), &[][..]),
@@ -131,7 +136,8 @@ fn functions(scope: Scope<'_>, calls: &[NodeId]) -> String {
     // FROM takes only what looks like a call.
     let function = |id: &NodeId| match &scope.tree[*id].kind {
         NodeKind::Call(_) | NodeKind::SqlJson(_)
-            if let text = expression(scope, *id)
+            if !matches!(form_of(&scope.tree[*id]), Some(Form::Is(_)))
+                && let text = expression(scope, *id)
                 && !text.starts_with('(') =>
         {
             text

@@ -4,6 +4,7 @@
 use sql_catalog::definition::{Callee, ColumnRef, Constant, Node, NodeId, NodeKind, RangeId, SubqueryKind, Test, Tree};
 use sql_catalog::{Catalog, ParameterMode};
 use sql_error::stack::level;
+use sql_types::sql_json::Form;
 use sql_types::{PgType, Type, common_type};
 
 use super::column_types::output_type;
@@ -212,6 +213,9 @@ fn cast_operands(tree: &mut Tree, mut node: Node) -> Option<Node> {
         NodeKind::Operator { symbol, .. } if is_row_comparison => cast_fields(tree, symbol, &node.args)?,
         NodeKind::Operator { symbol, extension: None } => cast_arguments(tree, symbol, &node.args)?,
         NodeKind::Distinct => cast_arguments(tree, "=", &node.args)?,
+        NodeKind::SqlJson(construct) if matches!(construct.form, Form::Is(_)) => {
+            (tree[node.args[0]].ty.base == PgType::Varchar).then(|| vec![cast_to(tree, node.args[0], PgType::Text)])?
+        }
         NodeKind::Any(symbol) | NodeKind::All(symbol) => {
             let args = uncast_all(tree, &node.args);
             let [left, right] = operand_types(symbol, tree[args[0]].ty.base, tree[args[1]].ty.base.element()?)?;

@@ -1,6 +1,7 @@
 //! Decides which operands keep their parentheses in the pretty style.
 
 use sql_catalog::definition::{Node, NodeId, NodeKind, Tree};
+use sql_types::sql_json::Form;
 
 use super::overloads::has_cast_function;
 
@@ -18,6 +19,7 @@ pub(super) fn needs_parentheses(tree: &Tree, parent: &Node, position: usize) -> 
             None => !is_in_condition || compares_rows(tree, operand),
         },
         NodeKind::Subquery(..) | NodeKind::Is(_) | NodeKind::IsNot(_) | NodeKind::Distinct => !is_in_condition,
+        NodeKind::SqlJson(ref construct) => matches!(construct.form, Form::Is(_)) && !is_in_condition,
         NodeKind::And | NodeKind::Not => !matches!(parent.kind, NodeKind::And | NodeKind::Or),
         NodeKind::Or => parent.kind != NodeKind::Or,
         NodeKind::Any(_) | NodeKind::All(_) | NodeKind::Collate(_) => true,
