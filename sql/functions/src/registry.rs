@@ -1,7 +1,8 @@
 //! How a function or an operator is declared, and the call of one.
 
+use std::any::Any;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use sql_catalog::string_order::StringOrder;
 use sql_catalog::{Catalog, pg_catalog};
@@ -45,9 +46,29 @@ pub(super) struct Call<'a> {
     pub letters: Letters,
     /// See [`Resolved::order`].
     pub order: Option<&'a StringOrder>,
+    pub prepared: &'a Prepared,
 }
 
+/// The text of an argument in a call site's first call, and the result of [`Call::prepare`] for it.
+pub(super) type Prepared = OnceLock<(String, Arc<dyn Any + Send + Sync>)>;
+
 impl Call<'_> {
+    /// Parses an argument that is normally constant, once for each call site. `parse` must depend only on the text.
+    pub fn prepare<T: Any + Send + Sync>(
+        &self,
+        text: &str,
+        parse: fn(&str) -> Result<T, SqlError>,
+    ) -> Result<Arc<T>, SqlError> {
+        let cached = self.prepared.get().filter(|(known, _)| known == text);
+        if let Some(value) = cached.and_then(|(_, value)| value.clone().downcast::<T>().ok()) {
+            return Ok(value);
+        }
+
+        let value = Arc::new(parse(text)?);
+        self.prepared.get_or_init(|| (text.to_owned(), value.clone() as Arc<dyn Any + Send + Sync>));
+        Ok(value)
+    }
+
     pub fn settings(&self) -> &TypeSettings {
         &self.context.session.types
     }
@@ -322,6 +343,7 @@ pub struct Resolved {
     pub letters: Letters,
     /// The order that a call of [`crate::SORT_KEY`] or [`crate::COLLATED`] encodes.
     pub order: Option<StringOrder>,
+    pub(super) prepared: Prepared,
 }
 
 impl Resolved {
@@ -410,8 +432,8 @@ impl Resolved {
         let (mut types, mut typmods) = (self.types[..last].to_vec(), self.typmods[..last].to_vec());
         types.resize(all.len(), self.types[last].element().unwrap_or(PgType::Text));
         typmods.resize(all.len(), self.typmods[last]);
-        Resolved { types, typmods, spreads: false, result: self.result.clone(), order: None, ..*self }
-            .call(context, &all)
+        let (result, prepared) = (self.result.clone(), OnceLock::new());
+        Resolved { types, typmods, spreads: false, result, order: None, prepared, ..*self }.call(context, &all)
     }
 
     /// Calls a function that returns a set.
@@ -439,6 +461,7 @@ impl Resolved {
             origin: self.overload.origin.as_ref(),
             letters: self.letters,
             order: self.order.as_ref(),
+            prepared: &self.prepared,
         };
         Ok((!self.is_strict() || !arguments.iter().any(Datum::is_null)).then_some(call))
     }

@@ -67,7 +67,8 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::BoundOf(place) => types[place].subtype().unwrap_or(PgType::Text).into(),
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
-    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters: Default::default(), order: None })
+    let (letters, prepared) = Default::default();
+    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters, order: None, prepared })
 }
 
 /// The same where the last argument stands behind VARIADIC.
@@ -251,5 +252,6 @@ pub fn range_constructor(ty: PgType, given: &[PgType], spreads: bool) -> Option<
         result: ty.into(),
         letters: Default::default(),
         order: None,
+        prepared: Default::default(),
     })
 }

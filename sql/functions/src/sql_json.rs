@@ -26,7 +26,7 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic(SQL_JSON, &args, Ret::Same(1), evaluate).variadic().called_on_null();
     r.polymorphic(SQL_JSON_STABLE, &args, Ret::Same(1), evaluate).variadic().called_on_null().stable();
     r.set(SQL_JSON_TABLE, &args, Ret::Same(1), |call, values| {
-        table::rows(Operands { call, values }, &Construct::decode(text(&values[0]))?)
+        table::rows(Operands { call, values }, &*call.prepare(text(&values[0]), table::Table::decode)?)
     })
     .variadic()
     .called_on_null()
@@ -34,7 +34,7 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn evaluate(call: &Call<'_>, values: &[Datum]) -> Result<Datum> {
-    let (construct, operands) = (Construct::decode(text(&values[0]))?, Operands { call, values });
+    let (construct, operands) = (call.prepare(text(&values[0]), Construct::decode)?, Operands { call, values });
     match construct.form {
         Form::Path(function) => query::value(operands, &construct, function, &Type::new(call.result, call.typmods[1])),
         _ => constructors::value(operands, &construct),

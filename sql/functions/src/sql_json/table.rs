@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_error::checkpoint;
 use sql_types::json_path::{self, Path};
-use sql_types::sql_json::{Behavior, Construct, Form, Level, PathFunction};
+use sql_types::sql_json::{Behavior, Column, Construct, Form, Level, PathFunction};
 use sql_types::{Datum, Field, JsonbRef};
 
 use super::query::{Context, Request, document};
@@ -13,14 +13,21 @@ use super::{Operands, Result};
 use crate::json_path::is_suppressible;
 use crate::registry::Rows;
 
+/// A decoded `JSON_TABLE`.
+pub(super) struct Table {
+    construct: Construct,
+    root: Plan,
+    width: usize,
+}
+
 /// A level with its parsed paths.
-struct Plan<'a> {
-    level: &'a Level,
+struct Plan {
+    columns: Vec<Column>,
     path: Path,
     sources: Vec<Option<(PathFunction, Path)>>,
     /// The positions of its own columns in a row.
     positions: Range<usize>,
-    nested: Vec<Plan<'a>>,
+    nested: Vec<Plan>,
 }
 
 struct Scan<'a> {
@@ -33,13 +40,10 @@ struct Scan<'a> {
     rows: Vec<Datum>,
 }
 
-pub(super) fn rows(operands: Operands<'_>, construct: &Construct) -> Result<Rows> {
-    let (Form::Table(level), Datum::Record(nulls)) = (&construct.form, &operands.values[1]) else {
-        return Err(Construct::invalid());
-    };
-    let mut width = 0;
-    let plan = Plan::new(level, &mut width)?;
-    if width != nulls.fields.len() {
+pub(super) fn rows(operands: Operands<'_>, table: &Table) -> Result<Rows> {
+    let Table { construct, root, width } = table;
+    let Datum::Record(nulls) = &operands.values[1] else { return Err(Construct::invalid()) };
+    if *width != nulls.fields.len() {
         return Err(Construct::invalid());
     }
 
@@ -47,18 +51,29 @@ pub(super) fn rows(operands: Operands<'_>, construct: &Construct) -> Result<Rows
         context: Context::new(operands, construct)?,
         fields: &nulls.fields,
         reports_errors: construct.output.on_error == Some(Behavior::Error),
-        row: vec![Datum::Null; width],
+        row: vec![Datum::Null; *width],
         rows: Vec::new(),
     };
     if let Some(document) = document(operands, construct)? {
-        scan.add_rows(&plan, document.root())?;
+        scan.add_rows(root, document.root())?;
     }
     Ok(Box::new(scan.rows.into_iter().map(Ok)))
 }
 
-impl<'a> Plan<'a> {
+impl Table {
+    pub fn decode(text: &str) -> Result<Table> {
+        let construct = Construct::decode(text)?;
+        let Form::Table(level) = &construct.form else { return Err(Construct::invalid()) };
+
+        let mut width = 0;
+        let root = Plan::new(level, &mut width)?;
+        Ok(Table { construct, root, width })
+    }
+}
+
+impl Plan {
     /// `width` counts the columns so far.
-    fn new(level: &'a Level, width: &mut usize) -> Result<Plan<'a>> {
+    fn new(level: &Level, width: &mut usize) -> Result<Plan> {
         let mut sources = Vec::new();
         for column in &level.columns {
             sources.push(match &column.source {
@@ -70,12 +85,12 @@ impl<'a> Plan<'a> {
         *width = positions.end;
 
         let nested = level.nested.iter().map(|inner| Plan::new(inner, width)).collect::<Result<_>>()?;
-        Ok(Plan { level, path: json_path::parse(&level.path)?, sources, positions, nested })
+        Ok(Plan { columns: level.columns.clone(), path: json_path::parse(&level.path)?, sources, positions, nested })
     }
 }
 
 impl Scan<'_> {
-    fn add_rows(&mut self, plan: &Plan<'_>, root: JsonbRef<'_>) -> Result<()> {
+    fn add_rows(&mut self, plan: &Plan, root: JsonbRef<'_>) -> Result<()> {
         let items: Vec<sql_types::Jsonb> = match self.context.find(&plan.path, root) {
             (_, Some(error)) if self.reports_errors || !is_suppressible(&error) => return Err(error),
             (_, Some(_)) => Vec::new(),
@@ -83,7 +98,7 @@ impl Scan<'_> {
         };
 
         for (number, item) in (1..).zip(&items) {
-            for ((position, column), source) in plan.positions.clone().zip(&plan.level.columns).zip(&plan.sources) {
+            for ((position, column), source) in plan.positions.clone().zip(&plan.columns).zip(&plan.sources) {
                 let (ty, name) = (&self.fields[position].ty, Some(column.name.as_str()));
                 self.row[position] = match source {
                     Some((function, path)) => {
