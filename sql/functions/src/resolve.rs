@@ -47,12 +47,13 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         args.iter().zip(&types).map(|(arg, ty)| if arg.base == *ty { arg.typmod } else { -1 }).collect();
     let fields =
         |place: usize| args[place].fields.clone().filter(|_| args.iter().all(|arg| arg.has_fields_like(&args[place])));
-    let only_reorders = matches!(*name, "array_reverse" | "array_shuffle" | "array_sort");
+    let keeps_vector =
+        matches!(*name, "array_reverse" | "array_sample" | "array_shuffle" | "array_sort" | "trim_array");
     let result = match overload.result {
         Ret::Is(ty) | Ret::Columns(&[(_, ty)]) => ty.into(),
-        // What is made of a vector is a plain array, unless it keeps the vector's bounds.
+        // A function that PostgreSQL declares with `anycompatiblearray` turns a vector into a plain array.
         Ret::Same(place)
-            if declared(overload, place) == Arg::AnyArray && types[place].is_vector() && !only_reorders =>
+            if declared(overload, place) == Arg::AnyArray && types[place].is_vector() && !keeps_vector =>
         {
             Type::from(types[place].element().unwrap_or(PgType::Int2)).array()?
         }

@@ -96,7 +96,7 @@ fn is_json(text: &str, shape: Shape, needs_unique_keys: bool) -> bool {
         && (!needs_unique_keys || has_unique_keys(text).unwrap_or(false))
 }
 
-/// Whether no object of a valid text repeats a key.
+/// Whether no object of a valid text repeats a key. Fails if any string has an escape that `text` cannot hold.
 fn has_unique_keys(text: &str) -> Result<bool> {
     let (mut objects, mut string, mut bytes) = (Vec::new(), "", text.bytes().enumerate());
     while let Some((start, byte)) = bytes.next() {
@@ -114,6 +114,9 @@ fn has_unique_keys(text: &str) -> Result<bool> {
                     is_end
                 });
                 string = end.map_or("", |(end, _)| &text[start..=end]);
+                if string.contains("\\u") {
+                    json::unescape(string)?;
+                }
             }
             b':' => {
                 let key = json::unescape(string)?;
