@@ -52,9 +52,7 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
     let result = match overload.result {
         Ret::Is(ty) | Ret::Columns(&[(_, ty)]) => ty.into(),
         // A function that PostgreSQL declares with `anycompatiblearray` turns a vector into a plain array.
-        Ret::Same(place)
-            if declared(overload, place) == Arg::AnyArray && types[place].is_vector() && !keeps_vector =>
-        {
+        Ret::Same(place) if declared(overload, place) == Arg::AnyArray && types[place].is_vector() && !keeps_vector => {
             Type::from(types[place].element().unwrap_or(PgType::Int2)).array()?
         }
         Ret::ArrayOf(place) => Type { fields: fields(place), ..Type::new(types[place], typmods[place]) }.array()?,

@@ -3,7 +3,9 @@
 use hmac::digest::block_api::BlockSizeUser;
 use hmac::{KeyInit, Mac, SimpleHmac};
 use md5::Md5;
-use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
+use ripemd::Ripemd160;
+use sha2::{Digest, Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
+use sha3::{Sha3_224, Sha3_256, Sha3_384, Sha3_512};
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::Datum;
 
@@ -20,17 +22,31 @@ pub(super) enum Hash {
     Sha256,
     Sha384,
     Sha512,
+    Sha512_224,
+    Sha512_256,
+    Sha3_224,
+    Sha3_256,
+    Sha3_384,
+    Sha3_512,
+    Ripemd160,
 }
 
 impl Hash {
     pub fn named(name: &Datum) -> Result<Hash> {
         Ok(match &*text(name).to_ascii_lowercase() {
             "md5" => Hash::Md5,
-            "sha1" => Hash::Sha1,
-            "sha224" => Hash::Sha224,
-            "sha256" => Hash::Sha256,
-            "sha384" => Hash::Sha384,
-            "sha512" => Hash::Sha512,
+            "sha1" | "sha-1" => Hash::Sha1,
+            "sha224" | "sha-224" | "sha2-224" => Hash::Sha224,
+            "sha256" | "sha-256" | "sha2-256" => Hash::Sha256,
+            "sha384" | "sha-384" | "sha2-384" => Hash::Sha384,
+            "sha512" | "sha-512" | "sha2-512" => Hash::Sha512,
+            "sha512-224" | "sha-512/224" | "sha2-512/224" => Hash::Sha512_224,
+            "sha512-256" | "sha-512/256" | "sha2-512/256" => Hash::Sha512_256,
+            "sha3-224" => Hash::Sha3_224,
+            "sha3-256" => Hash::Sha3_256,
+            "sha3-384" => Hash::Sha3_384,
+            "sha3-512" => Hash::Sha3_512,
+            "ripemd160" | "ripemd-160" | "rmd160" => Hash::Ripemd160,
             other => {
                 let message = format!("Cannot use \"{other}\": No such hash algorithm");
                 return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
@@ -53,6 +69,13 @@ impl Hash {
             Hash::Sha256 => digest::<Sha256>(chunks),
             Hash::Sha384 => digest::<Sha384>(chunks),
             Hash::Sha512 => digest::<Sha512>(chunks),
+            Hash::Sha512_224 => digest::<Sha512_224>(chunks),
+            Hash::Sha512_256 => digest::<Sha512_256>(chunks),
+            Hash::Sha3_224 => digest::<Sha3_224>(chunks),
+            Hash::Sha3_256 => digest::<Sha3_256>(chunks),
+            Hash::Sha3_384 => digest::<Sha3_384>(chunks),
+            Hash::Sha3_512 => digest::<Sha3_512>(chunks),
+            Hash::Ripemd160 => digest::<Ripemd160>(chunks),
             Hash::Sha1 => {
                 let mut state = ring::digest::Context::new(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY);
                 chunks.for_each(|chunk| state.update(chunk));
@@ -74,6 +97,13 @@ impl Hash {
             Hash::Sha256 => hmac::<Sha256>(data, key),
             Hash::Sha384 => hmac::<Sha384>(data, key),
             Hash::Sha512 => hmac::<Sha512>(data, key),
+            Hash::Sha512_224 => hmac::<Sha512_224>(data, key),
+            Hash::Sha512_256 => hmac::<Sha512_256>(data, key),
+            Hash::Sha3_224 => hmac::<Sha3_224>(data, key),
+            Hash::Sha3_256 => hmac::<Sha3_256>(data, key),
+            Hash::Sha3_384 => hmac::<Sha3_384>(data, key),
+            Hash::Sha3_512 => hmac::<Sha3_512>(data, key),
+            Hash::Ripemd160 => hmac::<Ripemd160>(data, key),
             Hash::Sha1 => {
                 let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key);
                 ring::hmac::sign(&key, data).as_ref().to_vec()

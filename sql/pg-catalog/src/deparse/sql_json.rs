@@ -101,8 +101,13 @@ pub(super) fn aggregate(scope: Scope<'_>, node: &Node, name: &str, order_by: &st
     let (skips_nulls, returning) = (name.ends_with("_strict"), returning(scope, ty, false));
 
     if let [key, member] = node.args[..] {
-        let (absent, unique) = (when(skips_nulls, " ABSENT ON NULL"), when(name.contains("_unique"), " WITH UNIQUE KEYS"));
-        return format!("JSON_OBJECTAGG({} : {}{absent}{unique}{returning})", untyped(scope, key, print), value(member));
+        let (absent, unique) =
+            (when(skips_nulls, " ABSENT ON NULL"), when(name.contains("_unique"), " WITH UNIQUE KEYS"));
+        return format!(
+            "JSON_OBJECTAGG({} : {}{absent}{unique}{returning})",
+            untyped(scope, key, print),
+            value(member)
+        );
     }
     format!("JSON_ARRAYAGG({}{order_by}{}{returning})", value(node.args[0]), when(!skips_nulls, " NULL ON NULL"))
 }
@@ -114,7 +119,8 @@ pub(super) fn form_of(node: &Node) -> Option<&Form> {
 
 impl Printer<'_, '_> {
     fn input(&self, operand: Operand) -> String {
-        let format = if operand.has_encoding { " FORMAT JSON ENCODING UTF8" } else { when(operand.is_json, " FORMAT JSON") };
+        let format =
+            if operand.has_encoding { " FORMAT JSON ENCODING UTF8" } else { when(operand.is_json, " FORMAT JSON") };
         (self.print)(self.scope, self.node.args[operand.index]) + format
     }
 
