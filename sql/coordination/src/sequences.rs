@@ -13,6 +13,7 @@ pub use handover::CounterHandover;
 pub use session::{LastValues, SessionSequences};
 pub use temporary::TemporaryCounters;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -68,13 +69,26 @@ impl NodeSequences {
     /// # Errors
     /// What reading the counter meets.
     pub async fn state(&self, catalog: &Catalog, pinned: &Arc<SequenceDescriptor>) -> Result<SequenceState, SqlError> {
+        self.state_without(catalog, pinned, &[]).await
+    }
+
+    /// The same, as if the `unused` blocks of an ordered sequence had not been reserved.
+    async fn state_without(
+        &self,
+        catalog: &Catalog,
+        pinned: &Arc<SequenceDescriptor>,
+        unused: &[Block],
+    ) -> Result<SequenceState, SqlError> {
         if catalog.is_temporary(pinned.schema_id) {
             return Ok(self.temporary.state(pinned));
         }
         loop {
-            let (sequence, _) = self.manager.lease_sequence(catalog, pinned).await?;
+            let (sequence, lease) = self.manager.lease_sequence(catalog, pinned).await?;
             self.finish_prefetch(catalog, &sequence).await;
-            match self.read_state(&sequence).await? {
+
+            let unused = unused.iter().filter(|block| sequence.cache == 1 && block.is_usable(&sequence, &lease));
+            let unused = Vec::from_iter(unused.map(|block| block.positions.clone()));
+            match self.read_state(&sequence, &unused).await? {
                 Some(state) => return Ok(state),
                 None => self.find_successor(catalog, pinned, &sequence).await?,
             }
@@ -82,7 +96,11 @@ impl NodeSequences {
     }
 
     /// Reads a counter, and meanwhile asks the other nodes for their unused values; `None` if it is retired.
-    async fn read_state(&self, sequence: &SequenceDescriptor) -> Result<Option<SequenceState>, SqlError> {
+    async fn read_state(
+        &self,
+        sequence: &SequenceDescriptor,
+        unused: &[Range<i64>],
+    ) -> Result<Option<SequenceState>, SqlError> {
         let counter = sequence.counter().id;
         let read = async {
             match CounterRecord::read(&self.database, counter).await {
@@ -92,7 +110,13 @@ impl NodeSequences {
         };
         // Values cached under a CACHE clause count as used, as in PostgreSQL.
         if sequence.cache != 0 {
-            return Ok(read.await?.map(|record| record.state(sequence)));
+            let Some(mut record) = read.await? else { return Ok(None) };
+            for positions in unused.iter().rev() {
+                if positions.end == record.end {
+                    record.end = positions.start;
+                }
+            }
+            return Ok(Some(record.state(sequence)));
         }
 
         let blocks = self.peers.unused_blocks(counter, false).boxed().shared();

@@ -200,13 +200,15 @@ impl SessionSequences {
         Ok(value)
     }
 
-    /// `last_value` and `is_called`. It counts among the [draws](Self::uncached_draws), because it would show values
-    /// that are reserved for later rows.
+    /// `last_value` and `is_called`, without the values that the session has reserved for later rows. It counts among
+    /// the [draws](Self::uncached_draws).
     ///
     /// # Errors
     /// As [`NodeSequences::state`].
     pub async fn read(&self, catalog: &Catalog, sequence: &Arc<SequenceDescriptor>) -> Result<SequenceState, SqlError> {
-        let read = self.node.state(catalog, sequence).await?;
+        let reserved = Vec::from_iter(self.state.lock().ready.get(&sequence.id).into_iter().flatten().cloned());
+        let read = self.node.state_without(catalog, sequence, &reserved).await?;
+
         let mut state = self.state.lock();
         state.uncached_draws = state.uncached_draws.wrapping_add(u32::from(sequence.cache == 1));
         Ok(read)
