@@ -83,7 +83,8 @@ pub(super) fn bind(
         .chain(returning.iter().flat_map(|returning| &returning.used))
         .copied()
         .collect();
-    let seen_by = select_if(target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row));
+    let reads = target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row);
+    let seen_by = select_if(reads, tree, write);
 
     let Target { written, rel, row } = target;
     let table = written.table().clone();

@@ -122,7 +122,7 @@ pub(super) fn bind(
     }
 
     let mut new_rows = Box::new(BoundNewRows::of_written(&written, &input.positions, binder.context)?);
-    new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table), binder)?;
+    new_rows.rules.bind_row_checks(&written, Command::Insert, select_if(reads_table, tree, write), binder)?;
     new_rows.rules.assigned = input.targets();
     input.note_values(&mut new_rows.rules);
     if let Some(hierarchy) = &new_rows.rules.hierarchy {

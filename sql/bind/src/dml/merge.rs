@@ -55,7 +55,8 @@ pub(super) fn bind(
     let inputs: Columns = exprs.flat_map(Expr::columns).collect();
     let returned = returning.iter().flat_map(|returning| &returning.used);
     let used = inputs.union(&binder.discarded_columns).chain(returned).copied().collect();
-    let seen_by = select_if(target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row));
+    let reads = target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row);
+    let seen_by = select_if(reads, tree, write);
     check_target(&target, &clauses, returning.as_ref(), binder)?;
 
     let Target { rel, row, .. } = target;
