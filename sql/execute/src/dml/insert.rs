@@ -51,6 +51,30 @@ pub struct NewRows {
     pub(crate) router: Option<Box<Router>>,
 }
 
+/// Rows that their table's rules have admitted.
+pub(super) enum Admitted {
+    Own(Vec<Row>),
+    /// The table is partitioned.
+    Routed(Vec<RoutedRow>),
+}
+
+impl Admitted {
+    pub fn count(&self) -> u64 {
+        match self {
+            Admitted::Own(rows) => rows.len() as u64,
+            Admitted::Routed(rows) => rows.len() as u64,
+        }
+    }
+
+    /// The rows as the statement's expressions see them.
+    pub fn into_rows(self) -> Vec<Row> {
+        match self {
+            Admitted::Own(rows) => rows,
+            Admitted::Routed(rows) => rows.iter().map(RoutedRow::to_root).collect(),
+        }
+    }
+}
+
 impl NewRows {
     /// For values of the columns at these positions.
     pub fn bind(table: &Arc<Table>, given: &[usize], context: FunctionContext<'_>) -> Result<Self, SqlError> {
@@ -71,22 +95,62 @@ impl NewRows {
     }
 
     /// The same, ready to be written. Stops at a row that is rejected, whose error is due after those are written.
-    pub(super) async fn admitted(
+    pub(super) async fn admit(
         &self,
         running: &Running,
         given: Vec<Row>,
         init_plans: &mut InitPlans,
-    ) -> Result<(Vec<Row>, Option<SqlError>), SqlError> {
-        let (mut admitted, mut slice) = (Vec::with_capacity(given.len()), TimeSlice::begin());
-        for mut row in self.complete(running, given).await? {
+    ) -> Result<(Admitted, Option<SqlError>), SqlError> {
+        let rows = self.complete(running, given).await?;
+        if let Some(router) = &self.router {
+            let (routed, rejection) = router.admit_all(running, &self.rules, rows, init_plans).boxed().await?;
+            return Ok((Admitted::Routed(routed), rejection));
+        }
+
+        let (mut admitted, mut slice) = (Vec::with_capacity(rows.len()), TimeSlice::begin());
+        for mut row in rows {
             let admission = self.rules.try_admit(running, None, &mut row, init_plans).await;
             match admission.and_then(|admission| self.rules.is_admitted(admission, running, &row)) {
-                Err(error) if is_row_error(&error) => return Ok((admitted, Some(error))),
+                Err(error) if is_row_error(&error) => return Ok((Admitted::Own(admitted), Some(error))),
                 is_wanted => admitted.extend(is_wanted?.then_some(row)),
             }
             slice.give_way().await;
         }
-        Ok((admitted, None))
+        Ok((Admitted::Own(admitted), None))
+    }
+
+    /// Writes admitted rows, into the `load` if there is one.
+    pub(super) async fn write(
+        &self,
+        running: &Running,
+        rows: &mut Admitted,
+        load: Option<&mut BulkLoad>,
+        pending: &mut Pending,
+    ) -> Result<(), SqlError> {
+        // Only another part of the statement can come upon these rows.
+        let is_shared = running.steps.iter().any(|step| !step.is_streamed());
+
+        match rows {
+            // Its triggers have taken them.
+            Admitted::Own(_) if self.rules.table.is_plain_view() => Ok(()),
+            Admitted::Own(rows) => {
+                for row in rows.iter().filter(|_| is_shared) {
+                    pending.touch(&row_key(&self.rules.table, row)?)?;
+                }
+                let mut writer = Writer::new(running, &self.rules, pending);
+                match load {
+                    Some(load) => Box::pin(writer.load(load, rows)).await,
+                    None => writer.insert(rows).await,
+                }
+            }
+            Admitted::Routed(rows) => {
+                for RoutedRow { partition, row } in rows.iter().filter(|_| is_shared) {
+                    pending.touch(&row_key(&partition.rules.table, row)?)?;
+                }
+                let router = self.router.as_ref().expect("the router has admitted the rows");
+                router.insert(running, rows, pending).boxed().await.0
+            }
+        }
     }
 
     pub(super) fn has_order_sensitive_defaults(&self) -> bool {
@@ -147,29 +211,16 @@ impl Insert {
                 batches += 1;
 
                 let batch = given.by_ref().take(if gathers { usize::MAX } else { batch_rows }).collect();
-                if let Some(router) = &self.new_rows.router {
-                    self.route(running, router, batch, output, pending).boxed().await?;
-                    continue;
-                }
-                let (mut rows, rejection) = self.new_rows.admitted(running, batch, &mut pending.init_plans).await?;
+                let (mut rows, rejection) = self.new_rows.admit(running, batch, &mut pending.init_plans).await?;
                 match &self.conflict {
-                    // Its triggers have taken them.
-                    None if self.plan.table.is_plain_view() => {}
-                    None => {
-                        // Only another part of the statement can come upon these rows.
-                        for row in rows.iter().filter(|_| running.steps.iter().any(|step| !step.is_streamed())) {
-                            pending.touch(&row_key(&self.plan.table, row)?)?;
-                        }
-                        let mut writer = Writer::new(running, rules, pending);
-                        match &mut load {
-                            Some(load) => Box::pin(writer.load(load, &rows)).await?,
-                            None => writer.insert(&rows).await?,
-                        }
-                    }
-                    Some(conflict) => rows = Box::pin(conflict.upsert_all(running, rules, rows, pending)).await?,
+                    None => self.new_rows.write(running, &mut rows, load.as_mut(), pending).await?,
+                    Some(conflict) => rows = self.upsert(running, conflict, rows, pending).boxed().await?,
                 }
-                output.written += rows.len() as u64;
-                output.push(running, rows).await?;
+                output.written += rows.count();
+                if self.plan.returns_rows {
+                    output.push(running, rows.into_rows()).await?;
+                }
+
                 if let Some(load) = load.as_mut().filter(|_| rejection.is_some()) {
                     // A duplicate among the earlier rows takes precedence.
                     Box::pin(load.flush(running, rules)).await?;
@@ -187,35 +238,19 @@ impl Insert {
         Ok(())
     }
 
-    /// Writes a batch to the partitions of the table.
-    async fn route(
+    /// Returns the rows that were inserted or updated.
+    async fn upsert(
         &self,
         running: &Running,
-        router: &Router,
-        given: Vec<Row>,
-        output: &mut Returning<'_>,
+        conflict: &OnConflict,
+        rows: Admitted,
         pending: &mut Pending,
-    ) -> Result<(), SqlError> {
-        let rows = self.new_rows.complete(running, given).await?;
-        let (mut rows, rejection) =
-            router.admit_all(running, &self.new_rows.rules, rows, &mut pending.init_plans).await?;
-        if let Some(conflict) = &self.conflict {
-            rows = conflict.upsert_routed(running, rows, pending).await?;
-        } else {
-            if running.steps.iter().any(|step| !step.is_streamed()) {
-                for RoutedRow { partition, row } in &rows {
-                    pending.touch(&row_key(&partition.rules.table, row)?)?;
-                }
-            }
-            router.insert(running, &mut rows, pending).await.0?;
-        }
-
-        output.written += rows.len() as u64;
-        if self.plan.returns_rows {
-            let rows = Vec::from_iter(rows.iter().map(RoutedRow::to_root));
-            output.push(running, rows).await?;
-        }
-        rejection.map_or(Ok(()), Err)
+    ) -> Result<Admitted, SqlError> {
+        let rules = &self.new_rows.rules;
+        Ok(match rows {
+            Admitted::Own(rows) => Admitted::Own(conflict.upsert_all(running, rules, rows, pending).await?),
+            Admitted::Routed(rows) => Admitted::Routed(conflict.upsert_routed(running, rows, pending).boxed().await?),
+        })
     }
 
     /// Reads what ON CONFLICT will ask for the next rows, supposing that triggers leave their keys alone.

@@ -6,10 +6,6 @@
 //!
 //! Unless a trigger or an expression could tell, the join is read to its end and its rows are grouped into batches.
 
-use super::returning::Returning;
-use super::routing::RoutedRow;
-use crate::codec::row_key;
-use sql_plan::QueryPlan;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,15 +14,17 @@ use shortcuts::Shortcut;
 use sql_bind::tree::Traits;
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_plan::QueryPlan;
 use sql_plan::physical::{MergeClause, Mutation};
 use sql_types::Datum;
 
 use super::held_rows::HeldRows;
-use super::insert::NewRows;
+use super::insert::{Admitted, NewRows};
 use super::pending::Pending;
+use super::returning::Returning;
 use super::row_change::{BATCH_ROWS, RowChange};
 use super::rules::Rules;
-use super::writer::{Entries, Writer};
+use super::writer::Entries;
 use crate::Running;
 use crate::executor::execute;
 
@@ -212,31 +210,22 @@ async fn insert(
     held: &mut HeldRows,
     pending: &mut Pending,
 ) -> Result<(Vec<Row>, Option<SqlError>), SqlError> {
-    // Only another part of the statement can come upon these rows.
-    let is_shared = running.steps.iter().any(|step| !step.is_streamed());
+    let (mut rows, rejection) = new_rows.admit(running, values, &mut pending.init_plans).await?;
 
-    if let Some(router) = &new_rows.router {
-        let rows = new_rows.complete(running, values).await?;
-        let (mut rows, rejection) =
-            Box::pin(router.admit_all(running, &new_rows.rules, rows, &mut pending.init_plans)).await?;
-        held.write(running, pending).await?;
-        for RoutedRow { partition, row } in rows.iter().filter(|_| is_shared) {
-            pending.touch(&row_key(&partition.rules.table, row)?)?;
+    // A held row may be about to give up a key that these rows need.
+    let may_be_blocked = match &rows {
+        _ if held.is_empty() => false,
+        Admitted::Own(rows) => {
+            Entries::of_insert(running, &new_rows.rules, rows)?.is_blocked(&running.transaction).await?
         }
-        Box::pin(router.insert(running, &mut rows, pending)).await.0?;
-        return Ok((rows.iter().map(RoutedRow::to_root).collect(), rejection));
-    }
-
-    let (rows, rejection) = new_rows.admitted(running, values, &mut pending.init_plans).await?;
-    if !held.is_empty() && Entries::of_insert(running, &new_rows.rules, &rows)?.is_blocked(&running.transaction).await?
-    {
+        Admitted::Routed(_) => true,
+    };
+    if may_be_blocked {
         held.write(running, pending).await?;
     }
-    for row in rows.iter().filter(|_| is_shared) {
-        pending.touch(&row_key(&new_rows.rules.table, row)?)?;
-    }
-    Writer::new(running, &new_rows.rules, pending).insert(&rows).await?;
-    Ok((rows, rejection))
+
+    new_rows.write(running, &mut rows, None, pending).await?;
+    Ok((rows.into_rows(), rejection))
 }
 
 fn affected_twice() -> SqlError {
