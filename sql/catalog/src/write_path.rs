@@ -59,6 +59,11 @@ impl WritePath {
         Ok(path)
     }
 
+    /// The path of a statement that passes no rows on to the relations below this one.
+    pub fn ending_at(named: &Arc<Table>) -> Self {
+        WritePath { relations: vec![named.clone()], command: Command::Update }
+    }
+
     /// All of them, from the one that is named on.
     pub fn relations(&self) -> &[Arc<Table>] {
         &self.relations

@@ -226,6 +226,16 @@ impl Binder<'_> {
         Ok(written)
     }
 
+    /// The target of a MERGE without actions, which only reads it.
+    pub(crate) fn unwritten(&mut self, named: &Arc<Table>) -> Result<Written> {
+        if !named.is_plain_view() {
+            return self.written(named, Command::Update);
+        }
+
+        let (path, rights) = (WritePath::ending_at(named), vec![self.exprs.rights.clone()]);
+        Ok(Written { listed: named.clone(), path, rights, hierarchy: None })
+    }
+
     /// Whether the statement is, or is becoming, a part of a routine's stored body.
     pub(crate) fn is_in_definition(&self) -> bool {
         self.exprs.is_defining || self.exprs.is_stored

@@ -54,7 +54,7 @@ pub enum BoundAction {
         /// The table's columns, if the source only filters that table: no join, view, policy or data-modifying WITH.
         only_table: Option<Vec<ColumnId>>,
     },
-    /// MERGE. The source produces the index of the row's action, the target's primary key, and the values of all
+    /// MERGE. The source produces the index of the row's action, the target's identifying columns, and the values of all
     /// actions, which are NULL except for the chosen one. Each action comes with the range of its values. The other
     /// inputs of RETURNING come last.
     Merge(Vec<(MergeAction, Range<usize>)>),

@@ -1,25 +1,22 @@
 //! MERGE, as a join of source and target that also chooses each row's WHEN clause and computes its values.
 
-use super::bound::BoundReturning;
-use super::returning::command_name;
-use crate::binder::null_unless;
-use crate::tree::Columns;
 use std::ops::Range;
 
 use sql_catalog::definition::{Tree, WhenClause, Write, WriteAction};
 use sql_catalog::{Command, Privileges};
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 
 use super::assignment::Assignments;
-use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundWrite, MergeAction};
+use super::bound::{BoundAction, BoundChange, BoundNewRows, BoundQuery, BoundReturning, BoundWrite, MergeAction};
 use super::insert::Input;
+use super::returning::command_name;
 use super::rules::BoundRowCheck;
 use super::target::{Target, include_descendants, named_relation, select_if, written};
-use crate::binder::{Binder, Written};
+use crate::binder::{Binder, Written, null_unless};
 use crate::errors::Result;
 use crate::expressions::columns::Clause;
-use crate::tree::{ColumnId, Expr, JoinKind, Op};
+use crate::tree::{ColumnId, Columns, Expr, JoinKind, Op, Rel};
 
 pub(super) fn bind(
     tree: &Tree,
@@ -61,13 +58,13 @@ pub(super) fn bind(
 
     let Target { rel, row, .. } = target;
     let rel = binder.as_writer(&written, |binder| binder.behind_policies(rel, &table, &row.columns, seen_by))?;
-    let joined = match (keeps_source, keeps_target, row.shown(rel, inputs)) {
-        (false, false, target) => source.join(JoinKind::Inner, target, on),
-        (true, false, target) => source.join(JoinKind::Left, target, on),
-        (false, true, target) => target.join(JoinKind::Left, source, on),
-        (true, true, target) => source.join(JoinKind::Full, target, on),
+    let (rel, target_mark) = match row.shown(rel, inputs) {
+        // Any column of a view may be NULL.
+        rel if table.is_plain_view() => binder.add_column(rel, Expr::boolean(true)),
+        rel => (rel, key[0].clone()),
     };
-    let (rel, chosen) = binder.add_column(joined, choice(&clauses, &key[0], &source_mark));
+    let joined = join([(source, keeps_source), (rel, keeps_target)], on);
+    let (rel, chosen) = binder.add_column(joined, choice(&clauses, &target_mark, &source_mark));
 
     let (mut outputs, mut actions, mut commands) = ([vec![chosen.clone()], key].concat(), Vec::new(), Vec::new());
     for (mut action, values) in clauses.into_iter().filter_map(|clause| clause.action) {
@@ -91,21 +88,37 @@ pub(super) fn bind(
     Ok(BoundWrite { table, source, action: BoundAction::Merge(actions), returning })
 }
 
-/// Finds the table that all actions write. Views on the way must allow each of them.
+/// Joins the source and the target, each with whether its rows count without a match.
+fn join([(source, keeps_source), (target, keeps_target)]: [(Rel, bool); 2], on: Vec<Expr>) -> Rel {
+    match (keeps_source, keeps_target) {
+        (false, false) => source.join(JoinKind::Inner, target, on),
+        (true, false) => source.join(JoinKind::Left, target, on),
+        (false, true) => target.join(JoinKind::Left, source, on),
+        (true, true) => source.join(JoinKind::Full, target, on),
+    }
+}
+
+/// Finds the table that all actions write, or the view whose triggers do. Views on the way must allow each of them.
 fn written_by_all(tree: &Tree, write: &Write, when: &[WhenClause], binder: &mut Binder<'_>) -> Result<Written> {
     let (named, is_only) = named_relation(tree, write, binder)?;
-    let mut commands = Vec::from_iter(when.iter().flat_map(|clause| &clause.action).map(|action| match action {
+    let commands = when.iter().flat_map(|clause| &clause.action).map(|action| match action {
         WriteAction::Insert(_) => Command::Insert,
         WriteAction::Delete => Command::Delete,
         WriteAction::Update(_) | WriteAction::Merge(_) => Command::Update,
-    }));
+    });
 
-    let last = commands.pop().unwrap_or(Command::Update);
-    let mut found = written(&named, last, binder)?;
-    for command in commands.into_iter().chain([last]).filter(|_| named.is_plain_view()) {
-        if binder.written(&named, command)?.table().is_plain_view() {
-            return Err(SqlError::unsupported("MERGE into a view with an INSTEAD OF trigger"));
-        }
+    let paths = commands.map(|command| written(&named, command, binder)).collect::<Result<Vec<_>>>()?;
+    let Some(mut found) = paths.last().cloned() else {
+        let mut found = binder.unwritten(&named)?;
+        include_descendants(&mut found, is_only, binder);
+        return Ok(found);
+    };
+
+    let mut views = paths.iter().map(Written::table).filter(|end| end.is_plain_view());
+    if let Some(view) = views.next().filter(|_| paths.iter().any(|path| path.table().id != found.table().id)) {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, format!("cannot merge into view \"{}\"", view.name))
+            .detail("MERGE is not supported for views with INSTEAD OF triggers for some actions but not all.")
+            .hint("Provide a full set of INSTEAD OF triggers, or drop the existing ones."));
     }
 
     let is_only = binder.writes_only(&found, is_only)?;
@@ -223,12 +236,12 @@ fn share_update_triggers(actions: &mut [(MergeAction, Range<usize>)], binder: &B
 }
 
 /// The index of the action of the first clause that applies to a row. NULL for DO NOTHING, or if none applies.
-fn choice(clauses: &[When], target_key: &Expr, source_mark: &Expr) -> Expr {
+fn choice(clauses: &[When], target_mark: &Expr, source_mark: &Expr) -> Expr {
     let (nothing, mut args, mut actions) = (Expr::constant(Datum::Null, PgType::Int4), Vec::new(), 0..);
     let lacks =
         |side: &Expr, is_lacking| Expr::test(Op::Is(is_lacking), vec![Expr::test(Op::IsNull, vec![side.clone()])]);
     for When { has_target, lacks_source, conditions, action } in clauses {
-        let is_of_kind = vec![lacks(target_key, !has_target), lacks(source_mark, *lacks_source)];
+        let is_of_kind = vec![lacks(target_mark, !has_target), lacks(source_mark, *lacks_source)];
         args.push(Expr::connect(Op::And, [is_of_kind, conditions.clone()].concat()));
         args.push(action.as_ref().and_then(|_| actions.next()).map_or_else(|| nothing.clone(), number));
     }

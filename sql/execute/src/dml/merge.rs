@@ -22,7 +22,7 @@ use super::held_rows::HeldRows;
 use super::insert::{Admitted, NewRows};
 use super::pending::Pending;
 use super::returning::Returning;
-use super::row_change::{BATCH_ROWS, RowChange};
+use super::row_change::{BATCH_ROWS, Found, RowChange};
 use super::rules::Rules;
 use super::writer::Entries;
 use crate::Running;
@@ -117,7 +117,7 @@ impl Merge {
         pending: &mut Pending,
     ) -> Result<(), SqlError> {
         for rows in rows.chunks_mut(Shortcut::WriteBatches.batch_rows(BATCH_ROWS)) {
-            if self.plan.is_row_by_row || self.has_triggers() {
+            if (self.plan.is_row_by_row || self.has_triggers()) && !self.plan.table.is_plain_view() {
                 self.lock_targets(running, rows).await?;
             }
             self.write_window(running, rows, held, output, pending).await?;
@@ -177,21 +177,11 @@ impl Merge {
                     rejection.map_or(Ok(()), Err)?;
                 }
                 Action::Change(change) => {
-                    let mut wanted = Vec::with_capacity(rows.len());
-                    for ((row, mut values), others) in rows.iter_mut().zip(values).zip(others) {
-                        let key = change.key_of(row.drain(1..))?;
+                    let inputs = values.into_iter().zip(others).map(|(mut values, others)| {
                         values.extend(others);
-                        if pending.touch(&key)? {
-                            wanted.push((key, values));
-                        }
-                    }
-
-                    // The locks come first: a row that another transaction is changing may no longer match twice.
-                    let has_repeated_target = wanted.len() < rows.len();
-                    let found = change.lock_found(running, wanted).await?;
-                    if has_repeated_target {
-                        return Err(affected_twice());
-                    }
+                        values
+                    });
+                    let found = find_targets(change, running, rows, inputs.collect(), pending).await?;
                     let (count, rows) = change.apply(running, found, self.plan.returns_rows, held, pending).await?;
                     output.written += count;
                     output.push(running, rows).await?;
@@ -200,6 +190,36 @@ impl Merge {
         }
         Ok(())
     }
+}
+
+/// Locks the targets of these rows of the join, each of which is to get its `values`.
+async fn find_targets(
+    change: &RowChange,
+    running: &Running,
+    rows: &mut [Row],
+    values: Vec<Row>,
+    pending: &mut Pending,
+) -> Result<Vec<Found>, SqlError> {
+    let mut matches = Vec::with_capacity(rows.len());
+    for (row, values) in rows.iter_mut().zip(values) {
+        matches.push(Found { values, ..change.identify(row.split_off(1))? });
+    }
+    if change.rules.table.is_plain_view() {
+        // A view's rows have no identity, so its triggers get every match.
+        return Ok(matches);
+    }
+
+    let mut wanted = Vec::with_capacity(matches.len());
+    for Found { key, values, .. } in matches {
+        if pending.touch(&key)? {
+            wanted.push((key, values));
+        }
+    }
+
+    // The locks come first: a row that another transaction is changing may no longer match twice.
+    let has_repeated_target = wanted.len() < rows.len();
+    let found = change.lock_found(running, wanted).await?;
+    if has_repeated_target { Err(affected_twice()) } else { Ok(found) }
 }
 
 /// Inserts rows up to the first that is refused. Returns them as they were written, and the error of that one.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use shortcuts::Shortcut;
-use sql_bind::dml::Assignments;
+use sql_bind::dml::{Assignments, BoundChange};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_plan::physical::ChangePlan;
@@ -94,6 +94,18 @@ impl RowChange {
     /// The key of the row that the first of these values identify.
     pub fn key_of(&self, values: impl Iterator<Item = Datum>) -> Result<Bytes, SqlError> {
         located_key(&self.rules.table, self.rules.hierarchy.as_deref(), values)
+    }
+
+    /// Splits a row of the source into its target and its values. A table's row is still to be read.
+    pub fn identify(&self, mut row: Row) -> Result<Found, SqlError> {
+        let table = &self.rules.table;
+        if table.is_plain_view() {
+            let values = row.split_off(BoundChange::identifying_positions(table).len());
+            return Ok(Found { key: Bytes::new(), old: row, large: Vec::new(), values });
+        }
+
+        let key = self.key_of(row.drain(..self.identity_width()))?;
+        Ok(Found { key, old: Row::new(), large: Vec::new(), values: row })
     }
 
     /// The lock under which a row is read. It becomes exclusive when a key of the row turns out to change.

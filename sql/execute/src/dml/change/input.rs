@@ -1,8 +1,6 @@
 //! Reads the input of an UPDATE or DELETE, in the batches that are locked and written together.
 
-use bytes::Bytes;
 use shortcuts::Shortcut;
-use sql_bind::dml::BoundChange;
 use sql_bind::tree::{EvalContext, Traits};
 use sql_context::Row;
 use sql_context::memory::Hold;
@@ -82,7 +80,7 @@ impl<'p> Input<'p> {
                 }
                 let rows = batch.take(Shortcut::WriteBatches.batch_rows(BATCH_ROWS));
                 Shortcut::WriteBatches.reached_if(rows.len() > 1);
-                rows.map(|row| identify(self.operator, row)).collect::<Result<_, _>>().map(Some)
+                rows.map(|row| self.operator.change.identify(row)).collect::<Result<_, _>>().map(Some)
             }
         }
     }
@@ -112,13 +110,4 @@ pub(super) async fn read_point(
         profile.count_scan(&plan.input, 1, rows_read, found.len(), stopwatch.elapsed());
     }
     Ok(found)
-}
-
-fn identify(Change { plan, change, .. }: &Change, mut row: Row) -> Result<Found, SqlError> {
-    if plan.table.is_plain_view() {
-        let values = row.split_off(BoundChange::identifying_positions(&plan.table).len());
-        return Ok(Found { key: Bytes::new(), old: row, large: Vec::new(), values });
-    }
-    let key = change.key_of(row.drain(..change.identity_width()))?;
-    Ok(Found { key, old: Row::new(), large: Vec::new(), values: row })
 }
