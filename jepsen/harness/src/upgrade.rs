@@ -58,6 +58,9 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE endless_default (span interval DEFAULT '-infinity')",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW any_one AS SELECT any_value(1)",
+    "CREATE TABLE merged (n int); CREATE VIEW merged_view AS SELECT n FROM merged;
+     CREATE PROCEDURE clear_merged() BEGIN ATOMIC
+     MERGE INTO merged_view USING (SELECT 1) one ON true WHEN MATCHED THEN DELETE; END",
     "CREATE VIEW live_rows AS SELECT pg_stat_get_live_tuples('s1.items'::regclass)",
 ];
 

@@ -124,6 +124,7 @@ impl<'a> Ddl<'a> {
             tree.nodes.iter().any(|node| is_new_call(tree, node))
                 || tree.ranges.iter().any(is_new_view)
                 || tree.has_forms_of_version_6()
+                || tree.merge_targets().any(|id| self.catalog().table(id).is_some_and(|table| table.is_plain_view()))
         }) {
             Err(gated)
         } else {

@@ -32,6 +32,17 @@ impl Tree {
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
 
+    /// The OIDs of the relations that its MERGE statements name. Nodes of version 5 refuse a view there.
+    pub fn merge_targets(&self) -> impl Iterator<Item = u32> {
+        self.queries.iter().filter_map(|query| match &query.body {
+            Body::Write(write) if matches!(write.action, WriteAction::Merge(_)) => match self[write.target].kind {
+                RangeKind::Relation { id, .. } => Some(id),
+                _ => None,
+            },
+            _ => None,
+        })
+    }
+
     fn has_bytewise_key(&self) -> bool {
         let of_calls =
             self.nodes.iter().filter_map(|node| if let NodeKind::Call(call) = &node.kind { Some(call) } else { None });
