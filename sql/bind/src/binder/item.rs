@@ -69,7 +69,10 @@ impl Binder<'_> {
         let value = match kind {
             NodeKind::Column(column) => self.range_column(tree, *column).cloned(),
             NodeKind::WholeRow(range) => self.range_item(tree, *range).map(|item| self.whole_row(item)),
-            NodeKind::SystemColumn(_, name) if name == "xmax" => return self.xmax(),
+            NodeKind::SystemColumn(range, name) if name == "xmax" => {
+                let value = self.xmax()?;
+                return self.range_item(tree, *range).map(|item| self.if_present(item, value)).ok_or_else(|| missing("relation"));
+            }
             NodeKind::SystemColumn(range, name) => {
                 self.exprs.reads_xmin |= name == "xmin";
                 let item = self.range_item(tree, *range).ok_or_else(|| missing("relation"))?;

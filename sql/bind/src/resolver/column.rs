@@ -181,9 +181,8 @@ impl<'a> Resolver<'a> {
     /// Resolves a name that has failed with `error`, if it means `xmax`.
     fn xmax_or(&mut self, names: &[String], error: SqlError) -> Result<Value> {
         let is_table = |item: &&Item<'_>| {
-            names.iter().nth_back(1).is_none_or(|qualifier| item.name.as_deref() == Some(qualifier))
+            names.iter().nth_back(1).map_or(!item.is_row_version, |qualifier| item.name.as_deref() == Some(qualifier))
                 && !item.system_columns.is_empty()
-                && !item.is_row_version
         };
         let is_xmax = error.code == code::UNDEFINED_COLUMN && names.last().is_some_and(|name| name == "xmax");
         let table = self.scopes.iter().rev().flat_map(|scope| &scope.items).find(is_table);
