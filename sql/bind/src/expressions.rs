@@ -12,6 +12,7 @@
 
 pub(crate) mod aggregate;
 pub(crate) mod array;
+pub(crate) mod assigned_part;
 pub(crate) mod built_in_rights;
 pub(crate) mod call;
 pub(crate) mod coerce;

@@ -95,12 +95,11 @@ pub struct InsertColumns {
     pub overrides_user_value: bool,
 }
 
-/// `name[.field…][[subscript]…]`: a column that receives a value, or a part of one.
+/// `name[.field | [subscript]]…`: a column that receives a value, or a part of one.
 #[derive(Clone, Debug)]
 pub struct TargetColumn {
     pub name: Ident,
-    pub fields: Vec<Ident>,
-    pub subscripts: Vec<AccessExpr>,
+    pub path: Vec<AccessExpr>,
 }
 
 /// `target = value`, or `(target, …) = value` if `is_row`.
@@ -193,7 +192,7 @@ visit_fields!(Write: command, returning);
 visit_fields!(Returning: items);
 visit_fields!(Insert: columns, source, on_conflict);
 visit_fields!(InsertColumns: targets);
-visit_fields!(TargetColumn: subscripts);
+visit_fields!(TargetColumn: path);
 visit_fields!(Assignment: targets, value);
 visit_fields!(OnConflict: target, update);
 visit_fields!(ConflictUpdate: assignments, condition);

@@ -71,7 +71,10 @@ impl Binder<'_> {
             NodeKind::WholeRow(range) => self.range_item(tree, *range).map(|item| self.whole_row(item)),
             NodeKind::SystemColumn(range, name) if name == "xmax" => {
                 let value = self.xmax()?;
-                return self.range_item(tree, *range).map(|item| self.if_present(item, value)).ok_or_else(|| missing("relation"));
+                return self
+                    .range_item(tree, *range)
+                    .map(|item| self.if_present(item, value))
+                    .ok_or_else(|| missing("relation"));
             }
             NodeKind::SystemColumn(range, name) => {
                 self.exprs.reads_xmin |= name == "xmin";

@@ -11,6 +11,7 @@ use super::defaults::{default_of, refuse_generated_update};
 use crate::binder::{Binder, Written};
 use crate::errors::missing;
 use crate::expressions::array::Bracket;
+use crate::expressions::assigned_part::Step;
 use crate::expressions::columns::Clause;
 use crate::tree::{ColumnId, Columns, Expr};
 
@@ -208,22 +209,26 @@ impl Part {
         column: &ColumnDescriptor,
         binder: &mut Binder<'_>,
     ) -> Result<Expr, SqlError> {
-        match self {
-            Part::Subscripts(id) if let NodeKind::Subscripts(subscripts) = &tree[id].kind => {
-                let ty = before.ty.base.is_array().then_some(PgType::Int4);
-                let brackets = Bracket::list(subscripts, binder.settled(tree, &tree[id].args[1..], ty)?);
-                binder.exprs.assign_subscripted(before, brackets, value, column)
-            }
-            Part::Field(mut id) => {
-                let mut path = Vec::new();
-                while let NodeKind::Field(field) = &tree[id].kind {
-                    path.insert(0, field);
-                    id = tree[id].args[0];
+        let (Part::Subscripts(mut id) | Part::Field(mut id)) = self else { return binder.exprs.assign(value, column) };
+
+        // The nodes lead from the part to the column.
+        let mut path = Vec::new();
+        while let Some(&container) = tree[id].args.first() {
+            match (&tree[id].kind, path.last_mut()) {
+                (NodeKind::Field(field), Some(Step::Fields(fields))) => fields.insert(0, field),
+                (NodeKind::Field(field), _) => path.push(Step::Fields(vec![field])),
+                (NodeKind::Subscripts(subscripts), _) => {
+                    let ty = tree[container].ty.base.is_array().then_some(PgType::Int4);
+                    let values = binder.settled(tree, &tree[id].args[1..], ty)?;
+                    path.push(Step::Subscripts(Bracket::list(subscripts, values)));
                 }
-                binder.exprs.assign_field(before, &path, value, column)
+                _ => {}
             }
-            _ => binder.exprs.assign(value, column),
+            id = container;
         }
+
+        path.reverse();
+        binder.exprs.assign_part([before, value], path, column)
     }
 }
 

@@ -1,8 +1,6 @@
 //! `ARRAY[…]`, and subscripts: read, and assigned to.
 
-use sql_catalog::ColumnDescriptor;
 use sql_catalog::definition::Subscript;
-use sql_error::stack::{KEPT_LEVELS_MAX, too_deep};
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Dimension, PgType, Type, cast_context};
 
@@ -18,6 +16,7 @@ struct Subscripts {
 }
 
 /// One pair of brackets, with its values.
+#[derive(Clone)]
 pub(crate) enum Bracket {
     Index(Expr),
     Slice([Option<Expr>; 2]),
@@ -80,44 +79,35 @@ impl ExprBuilder<'_> {
         Ok(part)
     }
 
-    /// What a column holds after `SET column[…] = value`, given what it held before.
-    pub(crate) fn assign_subscripted(
+    /// `before`, a value of type `ty`, after `name[…] = value`. Its domains are not checked.
+    pub(super) fn with_subscripted(
         &mut self,
-        before: Expr,
+        [before, value]: [Expr; 2],
+        ty: &Type,
         chain: Vec<Bracket>,
-        value: Expr,
-        column: &ColumnDescriptor,
+        name: &str,
     ) -> Result<Expr> {
-        // Each assignment to the same column makes the expression a level deeper than its statement is.
-        if std::iter::successors(Some(&before), |expr| expr.args.first()).count() > KEPT_LEVELS_MAX {
-            return Err(too_deep());
-        }
-        let ty = column.full_type();
         if ty.base == PgType::Hstore {
             let args =
-                vec![before, self.hstore_subscript(chain)?, self.assigned_part(value, &PgType::Text.into(), column)?];
-            let after = self.call("hstore_subscript_assign", args)?;
-            return self.assign(after, column);
+                vec![before, self.hstore_subscript(chain)?, self.assigned_part(value, &PgType::Text.into(), name)?];
+            return self.call("hstore_subscript_assign", args);
         }
         if ty.base == PgType::Jsonb {
             let steps = chain.into_iter().map(|access| self.jsonb_subscript(access)).collect::<Result<Vec<_>>>()?;
             let empty = if steps.first().is_some_and(|first| first.ty.base == PgType::Int4) { "[]" } else { "{}" };
             let before = vec![before, Expr::constant(Datum::Jsonb(empty.parse()?), PgType::Jsonb)];
-            let (path, value) = (self.jsonb_path(steps)?, self.assigned_part(value, &PgType::Jsonb.into(), column)?);
-            let after = self.call("jsonb[]=", vec![Expr::new(Op::Coalesce, before, PgType::Jsonb), path, value])?;
-            return self.assign(after, column);
+            let (path, value) = (self.jsonb_path(steps)?, self.assigned_part(value, &PgType::Jsonb.into(), name)?);
+            return self.call("jsonb[]=", vec![Expr::new(Op::Coalesce, before, PgType::Jsonb), path, value]);
         }
-        let Subscripts { is_slice, args } = self.subscripts(&ty, chain)?;
+        let Subscripts { is_slice, args } = self.subscripts(ty, chain)?;
         let wanted = Type::new(ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ty.typmod);
-        let value = self.assigned_part(value, &wanted, column)?;
-        let after =
-            self.call(if is_slice { "[:]=" } else { "[]=" }, [before, value].into_iter().chain(args).collect())?;
-        self.assign(after, column)
+        let value = self.assigned_part(value, &wanted, name)?;
+        self.call(if is_slice { "[:]=" } else { "[]=" }, [before, value].into_iter().chain(args).collect())
     }
 
-    fn assigned_part(&mut self, value: Expr, wanted: &Type, column: &ColumnDescriptor) -> Result<Expr> {
+    fn assigned_part(&mut self, value: Expr, wanted: &Type, name: &str) -> Result<Expr> {
         if !is_assignable(&value, wanted.base) {
-            let (name, wanted, found) = (&column.name, wanted.base, value.ty.base);
+            let (wanted, found) = (wanted.base, value.ty.base);
             let message = format!(
                 "subscripted assignment to \"{name}\" requires type {wanted} but expression is of type {found}"
             );

@@ -1,8 +1,6 @@
-//! Composite types: their fields, rows that are cast to them, assignments to their fields.
+//! Composite types: their fields, and rows that are cast to them.
 
-use sql_catalog::ColumnDescriptor;
 use sql_catalog::definition::FieldRef;
-use sql_error::stack::{KEPT_LEVELS_MAX, too_deep};
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
@@ -61,7 +59,7 @@ impl ExprBuilder<'_> {
     }
 
     /// The position and the description of a field in a row of this type.
-    fn find_field(&self, row: &Type, field: &FieldRef) -> Result<(usize, Field)> {
+    pub(super) fn find_field(&self, row: &Type, field: &FieldRef) -> Result<(usize, Field)> {
         let fields = self.with_fields(row).fields.unwrap_or_default();
         let index = match field {
             FieldRef::Declared(owner, id) => {
@@ -170,34 +168,6 @@ impl ExprBuilder<'_> {
             args.push(self.convert(arg, &Type::new(ty.base, ty.typmod), how)?);
         }
         Ok(row(args))
-    }
-
-    /// What a column holds after `SET column.a.b = value`, given what it held before.
-    pub(crate) fn assign_field(
-        &mut self,
-        mut before: Expr,
-        fields: &[&FieldRef],
-        value: Expr,
-        column: &ColumnDescriptor,
-    ) -> Result<Expr> {
-        // Each assignment to the same column makes the expression a level deeper than its statement is.
-        if std::iter::successors(Some(&before), |expr| expr.args.first()).count() > KEPT_LEVELS_MAX {
-            return Err(too_deep());
-        }
-        let (mut name, mut ty, mut path, mut is_in_domain) = (String::new(), column.full_type(), Vec::new(), false);
-        for next in fields {
-            let (place, field) = self.find_field(&ty, next)?;
-            is_in_domain |= ty.domain.is_some();
-            path.push(place);
-            (name, ty) = (field.name, field.ty);
-        }
-        let value = self.assign_to(value, &ty, || format!("subfield \"{name}\""))?;
-        // A domain over the row judges it only once all its fields are assigned.
-        if matches!(before.op, Op::Constrain(_)) {
-            (before, is_in_domain) = (before.args.remove(0), true);
-        }
-        let after = Expr::new(Op::WithField(path.into()), vec![before, value], column.ty);
-        if is_in_domain { self.constrained(after, &column.full_type()) } else { Ok(after) }
     }
 }
 

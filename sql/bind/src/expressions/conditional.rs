@@ -9,27 +9,29 @@ use crate::errors::Result;
 use crate::tree::{Comparison, Expr, Op};
 
 /// The values that an [`Op::Let`] computes once.
+#[derive(Default)]
 pub(crate) struct Shared(Vec<Expr>);
 
 impl Shared {
     /// Also returns what stands for the value. A row stays one, so that it compares field by field.
     pub fn of(value: Expr) -> (Shared, Expr) {
-        let mut args = Vec::new();
-        let mut share = |value: Expr| {
-            if value.is_leaf() {
-                return value;
-            }
-            let operand = Expr { tag: value.tag, ..Expr::new(Op::Operand(args.len()), Vec::new(), value.ty.clone()) };
-            args.push(value);
-            operand
-        };
-
-        let value = value.without_declared_names();
+        let (mut shared, value) = (Shared::default(), value.without_declared_names());
         let value = match value.op {
-            Op::Row => Expr::new(Op::Row, value.args.into_iter().map(&mut share).collect(), value.ty),
-            _ => share(value),
+            Op::Row => Expr::new(Op::Row, value.args.into_iter().map(|field| shared.add(field)).collect(), value.ty),
+            _ => shared.add(value),
         };
-        (Shared(args), value)
+        (shared, value)
+    }
+
+    /// Returns what stands for the value.
+    pub fn add(&mut self, value: Expr) -> Expr {
+        if value.is_leaf() {
+            return value;
+        }
+
+        let operand = Expr { tag: value.tag, ..Expr::new(Op::Operand(self.0.len()), Vec::new(), value.ty.clone()) };
+        self.0.push(value);
+        operand
     }
 
     pub fn around(self, body: Expr) -> Expr {

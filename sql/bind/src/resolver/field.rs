@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::definition::{FieldOwner, FieldRef, NodeKind, Subscript};
-use sql_error::{SqlError, code};
+use sql_error::code;
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast};
 
@@ -113,8 +113,7 @@ impl<'a> Resolver<'a> {
                     operands.extend(self.settled(lower_bound.iter().chain(upper_bound), ty)?);
                     Subscript::Slice { has_lower: lower_bound.is_some(), has_upper: upper_bound.is_some() }
                 }
-                AccessExpr::Subscript(_) => return fail(code::SYNTAX_ERROR, "syntax error at or near \":\""),
-                AccessExpr::Dot(_) => return Err(SqlError::unsupported("assignment to a field of an array's element")),
+                _ => return fail(code::SYNTAX_ERROR, "syntax error at or near \":\""),
             });
         }
         self.operation(NodeKind::Subscripts(subscripts), operands)

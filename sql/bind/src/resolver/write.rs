@@ -11,13 +11,13 @@ use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_parser::dml;
 use sql_types::{Datum, PgType, Type};
-use sqlparser::ast::{self, Expr as Ast, SetExpr};
+use sqlparser::ast::{self, AccessExpr, Expr as Ast, SetExpr};
 
 use super::assigned_value::{is_default, row_fields};
 use super::query::is_bare;
 use super::scope::Item;
 use super::{Resolver, Rows, Value, opaque};
-use crate::errors::{Result, fail, missing, missing_constraint, refuse_any};
+use crate::errors::{Result, fail, missing, missing_constraint};
 use crate::expressions::columns::Output;
 use crate::names::{find_column, find_target, name_parts, normalize};
 use crate::tree::Expr;
@@ -263,15 +263,15 @@ impl<'a> Resolver<'a> {
         let Assigned { node, ty } = self.column_at(find_column(target.table, &name)?, target);
         let mut part = Value { node, expr: opaque(0, Vec::new(), ty) };
 
-        refuse_any(&[(
-            !syntax.fields.is_empty() && !syntax.subscripts.is_empty(),
-            "assignment to a subscript of a field",
-        )])?;
-        if !syntax.subscripts.is_empty() {
-            part = self.subscripted(part, &syntax.subscripts)?;
-        }
+        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
+        for accesses in syntax.path.chunk_by(|one, next| is_subscript(one) && is_subscript(next)) {
+            let AccessExpr::Dot(Ast::Identifier(field)) = &accesses[0] else {
+                part = self.subscripted(part, accesses)?;
+                continue;
+            };
 
-        for field in syntax.fields.iter().map(normalize) {
+            self.require_types()?;
+            let field = normalize(field);
             let (start, of) =
                 (format!("cannot assign to field \"{field}\" of column \"{name}\" because"), part.expr.ty.declared());
             part = self.field(&part, &field).or_else(|error| match error.code {

@@ -192,13 +192,9 @@ impl Grammar<'_, '_> {
     }
 
     fn target_column(&mut self) -> Result<TargetColumn> {
-        let mut target = TargetColumn { name: self.name()?, fields: Vec::new(), subscripts: Vec::new() };
-        while self.take(".") {
-            target.fields.push(self.label()?);
-        }
-
+        let mut target = TargetColumn { name: self.name()?, path: Vec::new() };
         while matches!(self.peek(), "[" | ".") {
-            target.subscripts.push(match self.take(".") {
+            target.path.push(match self.take(".") {
                 true => AccessExpr::Dot(Expr::Identifier(self.label()?)),
                 false => AccessExpr::Subscript(self.subscript()?),
             });
