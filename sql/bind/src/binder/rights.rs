@@ -92,10 +92,10 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Requires SELECT on the whole table if a client names a system column, which no column privilege covers.
+    /// Requires SELECT on the whole table for a system column, which no column privilege covers. A table's constraints,
+    /// policies and triggers need none for its own row, which has no range entry.
     pub(super) fn use_system_column(&self, item: &Item, name: &str) -> Result<()> {
-        let is_read = self.exprs.rights.checks_names && !self.is_in_definition();
-        let Some(id) = item.relation.filter(|_| is_read) else { return Ok(()) };
+        let Some(id) = item.relation.filter(|_| item.range.is_some()) else { return Ok(()) };
 
         let catalog = self.context.catalog;
         match catalog.table(id) {
