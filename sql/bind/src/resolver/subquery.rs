@@ -60,8 +60,15 @@ impl<'a> Resolver<'a> {
         let value = self.expression(left)?;
         let Rows { id, mut outputs } = self.inner_query(syntax)?;
 
-        if let [only] = &outputs[..]
-            && self.tree[value.node].kind != NodeKind::Row
+        // `ROW(x)` compares its field.
+        let single = match (&self.tree[value.node].kind, &self.tree[value.node].args[..]) {
+            (NodeKind::Row, &[node]) => {
+                Some(Value { node, expr: value.expr.args.first().unwrap_or(&value.expr).clone() })
+            }
+            (NodeKind::Row, _) => None,
+            _ => Some(value.clone()),
+        };
+        if let (Some(value), [only]) = (single, &outputs[..])
             && let Some(operator) = self.quantified_operator(qualifier, symbol, &[&value.expr.ty, &only.expr.ty])?
         {
             return self.quantified_by(&operator, value, id, &only.expr.ty, all);
