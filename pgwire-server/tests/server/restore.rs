@@ -54,7 +54,7 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
 }
 
 #[tokio::test]
-async fn an_ordinary_role_backs_up_the_large_objects_it_may_read_and_restores_its_own() -> Result<()> {
+async fn an_ordinary_role_backs_up_and_restores_its_own_large_objects() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;
     let admin = node.connect().await?;
@@ -74,16 +74,28 @@ async fn an_ordinary_role_backs_up_the_large_objects_it_may_read_and_restores_it
     let probe = "SELECT lo_get(oid) = 'own' AND pg_get_userbyid(lomowner) = 'keeper' FROM pg_largeobject_metadata";
     assert_eq!(rows(&node.connect_to("copy").await?, probe).await?, ["t"]);
 
-    rows(&other, "SELECT lo_from_bytea(8, 'private')").await?;
-    fails(&keeper, &backup, "42501").await?;
-    rows(&other, "GRANT SELECT ON LARGE OBJECT 8 TO keeper").await?;
+    // Those of other roles are left out with a warning, even if they are readable or deleted.
+    let contents = "SELECT string_agg(loid || encode(data, 'escape'), ' ' ORDER BY loid) FROM pg_largeobject";
+    let warnings = "SELECT count(*) FROM pg_jobs WHERE running_status LIKE '%lacks large objects%: 6, 8, 9'";
+    rows(&other, "SELECT lo_from_bytea(id, 'other') FROM unnest('{6,8,9}'::oid[]) id").await?;
+    rows(&other, "GRANT SELECT ON LARGE OBJECT 6 TO PUBLIC; SELECT lo_unlink(9)").await?;
     rows(&keeper, &increment).await?;
-    fails(&keeper, &restore("planted"), "42501").await?;
+    assert_eq!(rows(&admin, warnings).await?, ["1"]);
+    rows(&admin, &restore("partial")).await?;
+    assert_eq!(rows(&node.connect_to("partial").await?, contents).await?, ["7own"]);
 
-    rows(&other, "SELECT lo_from_bytea(9, 'private')").await?;
-    rows(&other, "SELECT lo_unlink(9)").await?;
-    fails(&keeper, &increment, "42501").await?;
-    rows(&keeper, &backup).await?;
+    // An object that was left out is complete once it is included.
+    rows(&other, "ALTER LARGE OBJECT 8 OWNER TO keeper; SELECT lo_unlink(6)").await?;
+    rows(&keeper, &increment).await?;
+    rows(&keeper, &increment).await?;
+    rows(&keeper, &restore("inherited")).await?;
+    assert_eq!(rows(&node.connect_to("inherited").await?, contents).await?, ["7own 8other"]);
+
+    rows(&other, "ALTER LARGE OBJECT 7 OWNER TO postgres").await?;
+    rows(&keeper, &format!("{backup}, verify_restore")).await?;
+    assert_eq!(rows(&admin, "SELECT count(backup_time) FROM pg_backup_proofs").await?, ["0"]);
+    rows(&other, &backup).await?;
+    fails(&keeper, &restore("planted"), "42501").await?;
     Ok(())
 }
 

@@ -54,7 +54,7 @@ fn manifests() {
             directory: "d".into(), parent: Some("p".into()), cluster_id: blob(), cluster_version: U32, start: TIMESTAMP,
             end: TIMESTAMP, history_start: Some(TIMESTAMP), scope: scope(), whole_databases: vec![U32],
             revisions: vec![Revision::default()], counters: vec![CounterValue::default()],
-            spans: vec![IndexSpan::default()],
+            spans: vec![IndexSpan::default()], lacks_large_objects: true,
         }
         Scope { targets: vec![Target::default()] }
         Target { path: vec!["d".into()] }
@@ -116,11 +116,13 @@ fn jobs() {
         end: (3, 4),
         history_start: Some((1, 2)),
         verifies_restore: false,
+        lacks_large_objects: false,
     };
     golden.text("list of files", &payload.list_name(1, 2));
     golden.text("draft manifest", &payload.draft_name(1));
     let payload = golden.json("BackupPayload", payload);
-    golden.json("BackupPayload, verifying", BackupPayload { verifies_restore: true, ..payload });
+    let payload = golden.json("BackupPayload, verifying", BackupPayload { verifies_restore: true, ..payload });
+    golden.json("BackupPayload, lacking large objects", BackupPayload { lacks_large_objects: true, ..payload });
 }
 
 #[test]

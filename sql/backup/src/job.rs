@@ -25,6 +25,7 @@ pub use self::proof::TrialPlanner;
 use self::state::{BackupPayload, BackupState};
 use crate::chain::Chain;
 use crate::collection::{COMPLETE, MANIFEST};
+use crate::large_objects::{CheckedObjects, Omissions};
 use crate::manifest::Manifest;
 use crate::mutation::{self, Mutant};
 use crate::node::Node;
@@ -115,7 +116,14 @@ async fn write_draft(
     let mut manifest = payload.empty_manifest(parent.as_ref());
     let selection = plan::plan(&node.database, &mut manifest, parent.as_ref()).await?;
 
-    coordinator::Coordinator { node, job, payload, store, state, manifest: &mut manifest }.run().await?;
+    // The first checkpoint fixes them, so that later attempts agree with the files that exist.
+    let mut omissions = Omissions::default();
+    if payload.lacks_large_objects && state.lists.is_empty() {
+        let objects = CheckedObjects::new(&node.manager.current(), &selection, job.owner())?;
+        omissions = objects.omissions(node, &manifest).await?;
+    }
+
+    coordinator::Coordinator { node, job, payload, store, state, manifest: &mut manifest }.run(omissions).await?;
     assert!(manifest.is_tiled(), "success_is_complete: the files of job {} do not tile its spans", job.id());
     counters::read(node, &selection, &mut manifest).await?;
 

@@ -45,6 +45,9 @@ pub struct Manifest {
     /// Its indexes, in key order.
     #[prost(message, repeated, tag = "12")]
     pub spans: Vec<IndexSpan>,
+    /// Whether it leaves out the large objects of other roles. Those exist only from cluster version 6 on.
+    #[prost(bool, tag = "13")]
+    pub lacks_large_objects: bool,
 }
 
 /// A version of a system key.

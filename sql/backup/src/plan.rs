@@ -7,7 +7,7 @@
 //!   a row is loaded at 5 ─▶ backup at 10 ─▶ the index is published at 20 ─▶ the versions in (10, 30] lack the row
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::{Descriptor, IndexKeys};
 use sql_error::SqlError;
@@ -54,7 +54,11 @@ pub(crate) async fn plan(
     let selection = database.tasks().blocking(select).await?;
     manifest.whole_databases.clone_from(&selection.whole_databases);
 
-    for object in selection.objects.values() {
+    // The objects that one backup leaves out have no base for the next, and must not show through from the one before.
+    let is_partial = manifest.lacks_large_objects || parent.is_some_and(|parent| parent.lacks_large_objects);
+    let restarted = if is_partial { selection.large_object_tables() } else { BTreeSet::new() };
+
+    for (id, object) in &selection.objects {
         tokio::task::coop::consume_budget().await;
         for (timestamp, descriptor) in &object.revisions {
             let mut stored = descriptor.clone();
@@ -65,7 +69,7 @@ pub(crate) async fn plan(
                 stored.as_ref().map(serde_json::to_vec).transpose().map_err(SqlError::internal)?.map(Into::into);
             manifest.revisions.push(Revision { key: object.key.clone(), timestamp: *timestamp, value });
         }
-        let spans = index_spans(object, manifest, parent);
+        let spans = index_spans(object, manifest, parent.filter(|_| !restarted.contains(id)));
         manifest.spans.extend(spans);
     }
     manifest.revisions.extend(configuration);

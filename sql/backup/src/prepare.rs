@@ -104,6 +104,7 @@ pub fn prepare(node: &Node, request: Request) -> BoxFuture<'_, Result<Prepared, 
 
         // The job must not reach further back, to tables that were not authorized.
         payload.history_start = manifest.history_start.map(|start| (start.wall_ns, start.logical));
+        payload.lacks_large_objects = manifest.lacks_large_objects;
 
         let mut tables = Vec::from_iter(manifest.spans.iter().map(|span| span.table_id));
         tables.dedup();
@@ -148,6 +149,8 @@ async fn plan_permitted(
         manifest.raise_history_start(start);
         selection = plan(&node.database, &mut manifest, parent).await?;
     }
+
+    manifest.lacks_large_objects = !large_objects.omissions(node, &manifest).await?.files.is_empty();
     Ok((manifest, selection))
 }
 
@@ -190,6 +193,7 @@ async fn locate(node: &Node, request: &Request) -> Result<(BackupPayload, Option
         end: (end.wall_ns, end.logical),
         history_start: request.has_history.then_some((start.wall_ns, start.logical)),
         verifies_restore: request.verifies_restore,
+        lacks_large_objects: false,
     };
     Ok((payload, parent))
 }

@@ -88,6 +88,12 @@ impl Selection {
         self.objects.values().flat_map(ObjectHistory::descriptors)
     }
 
+    /// The OIDs of the tables that store large objects.
+    pub fn large_object_tables(&self) -> BTreeSet<u32> {
+        let schemas = self.matching(|one| matches!(one, Descriptor::Schema(schema) if schema.is_hidden()));
+        self.matching(|one| one.schema_id().is_some_and(|id| schemas.contains(&id)))
+    }
+
     /// The neighbors as a manifest of this cluster version stores them.
     pub fn neighbor_revisions(&self, cluster_version: u32) -> Result<Vec<Revision>, SqlError> {
         let mut revisions = Vec::new();

@@ -37,6 +37,8 @@ pub struct Snapshot {
     pub settings: Vec<(String, String)>,
     /// A cluster's configured named zones.
     pub zones: Vec<(NamedZone, ZoneOptions)>,
+    /// Whether the role that took it had to leave out large objects of other roles.
+    pub lacks_large_objects: bool,
     counters: BTreeMap<u32, CounterValue>,
     /// The stored files of each table and index ID, newest backup first.
     files: BTreeMap<(u32, u32), Vec<Vec<DataFile>>>,
@@ -81,6 +83,7 @@ impl Snapshot {
             neighbors: neighbors_at(&newest.revisions, timestamp)?,
             settings,
             zones,
+            lacks_large_objects: newest.lacks_large_objects,
             counters,
             files: indexes.map(|index| (index, files_of(layers, index))).collect(),
         })

@@ -84,6 +84,17 @@ fn locale_of(catalog: &Catalog, schema_id: u32) -> Option<&sql_catalog::Locale> 
 }
 
 impl Plan {
+    /// Whether a table of this plan stores large objects.
+    pub fn stores_large_objects(&self, table: &RestoredTable) -> bool {
+        self.catalog.schema_by_id(table.new.schema_id).is_some_and(|schema| schema.is_hidden())
+    }
+
+    /// The notice that the backup has only some of the large objects that this plan restores.
+    pub fn large_object_notice(&self, snapshot: &sql_backup::Snapshot) -> Option<String> {
+        let is_partial = snapshot.lacks_large_objects && self.tables.iter().any(|own| self.stores_large_objects(own));
+        is_partial.then(|| "the backup has only the large objects of the role that took it".to_owned())
+    }
+
     /// The number of consecutive OIDs that [`Plan::new`] needs.
     pub fn id_count(source: &Catalog, selection: &Selection) -> u32 {
         replaceable_ids(source, selection).len() as u32 + 1

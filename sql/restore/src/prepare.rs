@@ -121,7 +121,8 @@ pub fn prepare<'a>(
             plan.notices.extend(notices);
         }
 
-        let notices = crate::job::sequence_notices(&snapshot, &plan);
+        let mut notices = crate::job::sequence_notices(&snapshot, &plan);
+        notices.extend(plan.large_object_notice(&snapshot));
         plan.notices.extend(notices);
 
         // The job may be paused before it starts.

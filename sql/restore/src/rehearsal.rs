@@ -50,6 +50,7 @@ pub fn verify<'a>(node: &'a Node, chain: &'a Chain) -> BoxFuture<'a, Result<Vec<
                 let plan = Plan::new(&request.source(&snapshot), &target, &request, first_id)?;
                 placement::check_cluster(&*cluster, &plan.descriptors, &zones, false)?;
                 check_contents(&snapshot, &plan)?;
+                notices.extend(plan.large_object_notice(&snapshot));
                 notices.extend(plan.notices);
             }
             Ok(notices)

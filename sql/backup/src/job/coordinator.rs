@@ -15,6 +15,7 @@ use txn::ExportPosition;
 use super::state::{BackupPayload, BackupState};
 use crate::buffers::LANE_WIDTH;
 use crate::export::{ExportTask, WrittenFiles};
+use crate::large_objects::Omissions;
 use crate::manifest::Manifest;
 use crate::node::Node;
 use crate::pager::Pager;
@@ -43,13 +44,15 @@ struct Part {
 }
 
 impl Coordinator<'_> {
-    pub async fn run(mut self) -> Result<(), SqlError> {
+    pub async fn run(mut self, omissions: Omissions) -> Result<(), SqlError> {
         for (epoch, count) in self.state.lists.clone() {
             for number in 0..count {
                 let written = self.store.read_message(&self.payload.list_name(epoch, number)).await?;
                 self.add(written);
             }
         }
+
+        self.omit(omissions).await?;
 
         let dispatcher = Dispatcher::new(&self.node.resources.peers, Service::Backup);
         let mut waiting = self.parts().await?;
@@ -89,6 +92,17 @@ impl Coordinator<'_> {
 
         let saved = self.checkpoint(unsaved).await;
         failure.map_or(saved, Err)
+    }
+
+    /// Marks the rows of the large objects that are left out as exported, and warns of them.
+    async fn omit(&mut self, omissions: Omissions) -> Result<(), SqlError> {
+        let Some(warning) = omissions.warning() else { return Ok(()) };
+        tracing::warn!(job = %self.job.id(), "{warning}");
+        self.job.checkpoint(|progress| progress.warnings = vec![warning.clone()]).await?;
+
+        let written = WrittenFiles { files: omissions.files, ..WrittenFiles::default() };
+        self.add(written.clone());
+        self.checkpoint(written).await
     }
 
     fn add(&mut self, written: WrittenFiles) {

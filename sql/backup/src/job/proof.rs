@@ -45,8 +45,8 @@ pub(super) async fn run(node: &Node, job: &Job, planner: TrialPlanner) -> Result
         }
         job.checkpoint_in(&transaction, |progress| {
             state.store(progress);
-            progress.warnings =
-                notices.iter().take(WARNINGS_MAX).map(|notice| format!("in the trial restore: {notice}")).collect();
+            let notices = notices.iter().take(WARNINGS_MAX);
+            progress.warnings.extend(notices.map(|notice| format!("in the trial restore: {notice}")));
         })
         .await?;
         transaction.commit().await?;

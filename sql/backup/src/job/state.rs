@@ -31,6 +31,8 @@ pub(crate) struct BackupPayload {
     pub history_start: Option<(u64, u32)>,
     #[serde(rename = "verifies_restore", default, skip_serializing_if = "std::ops::Not::not")]
     pub verifies_restore: bool,
+    #[serde(rename = "lacks_large_objects", default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_large_objects: bool,
 }
 
 /// The job's checkpoint. Lists of files are too long for its record, and their keys hold column values, so they are
@@ -64,6 +66,7 @@ impl BackupPayload {
             end: timestamp(self.end),
             history_start: self.history_start.map(timestamp),
             scope: self.scope.clone(),
+            lacks_large_objects: self.lacks_large_objects,
             ..Manifest::default()
         }
     }

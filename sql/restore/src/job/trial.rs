@@ -154,7 +154,9 @@ fn check_indexes(plan: &Plan, state: &RestoreState) -> Result<(), SqlError> {
 async fn record(attempt: &Attempt<'_>, databases: BTreeSet<u32>) -> Result<(), SqlError> {
     let Attempt { node, job, payload, .. } = attempt;
     let transaction = node.database.begin(TxnOptions::default())?;
-    for database_id in databases {
+
+    // A backup that lacks large objects proves no whole database.
+    for database_id in databases.into_iter().filter(|_| !attempt.snapshot.lacks_large_objects) {
         let subdirectory = payload.access.subdirectory.clone();
         let proof = BackupProof { database_id, backup_ns: payload.timestamp.0, subdirectory, job: job.id().0 };
         proof.record(&transaction).await?;
