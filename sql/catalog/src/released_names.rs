@@ -56,7 +56,13 @@ impl ReleasedNames {
             && since.all(|release| !release.later_overloads.contains(&(name, arguments)))
     }
 
-    /// The same for arguments of these types. The overloads that differ only in a type came after version 5.
+    /// Whether an extension that could be installed before version 5 has gained this function since the release.
+    pub fn lacks_extension_function(&self, name: &str, arguments: usize) -> bool {
+        crate::Extension::of_function(name).is_some_and(|extension| !extension.needs_version_5)
+            && !self.has_function(name, arguments)
+    }
+
+    /// Like [`Self::has_function`], for arguments of these types. Overloads that differ only in a type came after version 5.
     pub fn has_call(&self, name: &str, given: &[PgType]) -> bool {
         let is_later = match (name, given) {
             ("min" | "max", [ty]) => *ty == PgType::Bytea || ty.is_row(),

@@ -150,7 +150,7 @@ impl Resolver<'_> {
         }
         let Some(own) = parts.last().filter(|own| catalog.may_have_function(own)) else { return Ok(None) };
 
-        let extension = catalog.extension_with(&self.function_schemas(parts)?, own).map(|extension| extension.id);
+        let extension = self.extension_of(parts, own, values.len())?;
         let extension = extension.filter(|id| is_built_in(own) || self.exprs.name_rules().sees(*id));
         let is_built_in = is_built_in(own) && parts[..parts.len() - 1].iter().all(|schema| schema == "pg_catalog");
 
@@ -194,13 +194,42 @@ impl Resolver<'_> {
             None if extension.is_some() && !is_implemented(own) => {
                 return Err(SqlError::unsupported(format!("the function {own}")));
             }
-            None if is_positional && let Some(id) = extension_id => Callee::Extension(id, own.clone()),
+            None if is_positional && let Some(id) = extension_id => {
+                self.warn_of_namesake(parts, &args)?;
+                Callee::Extension(id, own.clone())
+            }
             None if (is_positional && (is_built_in || has_yielded)) || (is_built_in && is_spread) => {
                 Callee::BuiltIn(own.clone())
             }
             None if is_positional && self.constructed_type(parts).is_some() => return Ok(None),
             None => return Err(no_function(&parts.join("."), &given(&args))),
         }))
+    }
+
+    /// The OID of the extension whose function a name may mean. `pg_catalog` names those that extensions have gained,
+    /// because their own schema may mean a user's function.
+    fn extension_of(&self, parts: &[String], name: &str, arguments: usize) -> Result<Option<u32>> {
+        let (catalog, database_id) = (self.context.catalog, self.context.session.database_id);
+        if matches!(parts, [.., schema, _] if schema == "pg_catalog")
+            && VERSION_5.lacks_extension_function(name, arguments)
+            && let Some(installed) =
+                Extension::of_function(name).and_then(|own| catalog.extension(database_id, own.name))
+        {
+            return self.require_schema_usage(installed.schema_id).map(|()| Some(installed.id));
+        }
+        Ok(catalog.extension_with(&self.function_schemas(parts)?, name).map(|extension| extension.id))
+    }
+
+    /// A dump names a user's function by its schema alone, and its restore must not get the extension's silently.
+    fn warn_of_namesake(&self, parts: &[String], args: &[Argument]) -> Result<()> {
+        let is_namesake = |routine: &Arc<RoutineDescriptor>| FunctionEntry::of_routine(routine).inputs == given(args);
+        if self.exprs.is_defining && parts.len() > 1 && self.routines_of(parts)?.iter().any(is_namesake) {
+            let name = parts.join(".");
+            let message = format!("{name} means the extension's function, not another role's function of that name");
+            let hint = "To call the other one, move it to another schema, or give it to the database's owner.";
+            self.context.session.activity.warn(SqlError::new(code::WARNING, message).hint(hint));
+        }
+        Ok(())
     }
 
     /// Like [`choose`], after the user-defined implicit casts that a call of one of these routines needs.

@@ -87,7 +87,8 @@ fn function_name(scope: Scope<'_>, node: &Node, call: &Call) -> String {
             if is_hidden(name)
                 && let Some(extension) = context.extensions().find(|extension| extension.id == *id) =>
         {
-            context.name_in_schema(extension.schema_id, name)
+            let is_shared = context.may_hide_in_schema(extension.schema_id, name, &given);
+            context.name_in_schema(if is_shared { PG_CATALOG_OID } else { extension.schema_id }, name)
         }
         Callee::BuiltIn(name) => Vec::from_iter(name.split('.').map(quote_identifier)).join("."),
         Callee::Extension(id, name) => match qualifier::of_extension(context, *id) {

@@ -3,14 +3,14 @@
 //! They apply only to the objects that [`crate::NameRules`] allows to replace built-in ones.
 
 use sql_context::SessionBase;
-use sql_types::PgType;
+use sql_types::{CastContext, PgType, cast_context};
 
 use super::Context;
 use crate::pg_catalog::builtin::operators;
 use crate::pg_catalog::function_entry::FunctionEntry;
 use crate::pg_catalog::layout;
 use crate::released_names::VERSION_5;
-use crate::{Catalog, Extension, PG_CATALOG_OID, RoutineDescriptor};
+use crate::{Catalog, Extension, PG_CATALOG_OID, Parameter, ParameterMode, RoutineDescriptor};
 
 /// Built-in functions that PostgreSQL lacks, so its applications may use their names.
 const OVERRIDABLE: [&str; 3] =
@@ -85,6 +85,27 @@ impl Context {
             !VERSION_5.has_call(name, given) || self.precedence(routine, given, None) != Precedence::Later
         };
         self.catalog.has_routine_named(name) && self.routines().any(|routine| routine.name == name && hides(routine))
+    }
+
+    /// Whether a user's function in an extension's schema may take a call that is qualified with that schema. The
+    /// extension's function is then named with `pg_catalog`.
+    pub fn may_hide_in_schema(&self, schema_id: u32, name: &str, given: &[PgType]) -> bool {
+        let fits = |routine: &RoutineDescriptor| {
+            let inputs = Vec::from_iter(routine.inputs());
+            let accepts = |(input, from): (&&Parameter, &PgType)| {
+                let to = input.ty.pg_type();
+                to.is_polymorphic()
+                    || to.user_oid().is_some()
+                    || input.mode == ParameterMode::Variadic
+                    || cast_context(*from, to) == Some(CastContext::Implicit)
+            };
+            let is_variadic = inputs.last().is_some_and(|input| input.mode == ParameterMode::Variadic);
+            (given.len() <= inputs.len() || is_variadic)
+                && inputs.iter().zip(given).all(accepts)
+                && inputs.iter().skip(given.len()).all(|input| input.default.is_some())
+        };
+        VERSION_5.lacks_extension_function(name, given.len())
+            && self.routines().any(|routine| routine.schema_id == schema_id && routine.name == name && fits(routine))
     }
 
     /// The schemas to search for a relation of this name.
