@@ -18,6 +18,7 @@
 
 mod define;
 mod deparse;
+mod dump_losses;
 mod functions;
 pub mod legacy;
 mod object_description;
@@ -29,6 +30,7 @@ mod selection;
 
 pub use define::partition::bound as partition_bound;
 pub use define::table::create_statement;
+pub use dump_losses::warn_of_dump_losses;
 pub use functions::print;
 pub use object_description::describe_object;
 pub use object_identity::{ObjectIdentity, identify, objects_of};

@@ -28,6 +28,8 @@ pub(super) async fn open<'p>(
     conditions: &mut Vec<&'p Expr>,
     run: &mut Execution<'p>,
 ) -> Result<Opened<'p>> {
+    sql_pg_catalog::warn_of_dump_losses(table, || run.running.with_current_settings().functions().to_owned());
+
     let selection = selection(table, first, conditions, run).await?;
     // The cache has no index of names.
     let cached = cached(table, run).filter(|_| !matches!(selection, Selection::Names(_)));
