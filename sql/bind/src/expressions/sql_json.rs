@@ -67,8 +67,14 @@ impl ExprBuilder<'_> {
         check_constructed(&ty)?;
 
         let built = if matches!(ty.declared(), Jsonb | Bytea) || ty.base == Bytea { ty.base } else { Json };
+        let is_container = matches!(construct.form, Form::Object | Form::Array);
+        let members = construct.inputs.iter().filter(|input| is_container && !input.is_json);
+        let members = Vec::from_iter(members.map(|input| args[input.index].ty.clone()));
+
         let value = self.json_call(construct, args, built.into())?;
-        self.cast(value, &ty, CastContext::Assignment)
+        let mut value = self.cast(value, &ty, CastContext::Assignment)?;
+        value.ty = value.ty.clone().collated_like(members.iter());
+        Ok(value)
     }
 
     fn json_call(&mut self, construct: &Construct, mut args: Vec<Expr>, ty: Type) -> Result<Expr> {
