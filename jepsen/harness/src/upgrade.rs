@@ -57,6 +57,7 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE paths (path jsonpath[]); INSERT INTO paths VALUES (ARRAY['$.a.integer()'::jsonpath])",
     "CREATE TABLE endless_default (span interval DEFAULT '-infinity')",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
+    "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE VIEW any_one AS SELECT any_value(1)",
     "CREATE TABLE merged (n int); CREATE VIEW merged_view AS SELECT n FROM merged;
      CREATE PROCEDURE clear_merged() BEGIN ATOMIC

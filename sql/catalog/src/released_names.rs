@@ -66,6 +66,7 @@ impl ReleasedNames {
     pub fn has_call(&self, name: &str, given: &[PgType]) -> bool {
         let is_later = match (name, given) {
             ("min" | "max", [ty]) => *ty == PgType::Bytea || ty.is_row(),
+            ("age", [ty]) => *ty == PgType::Xid,
             ("reverse", [ty]) => *ty == PgType::Bytea,
             _ => false,
         };
