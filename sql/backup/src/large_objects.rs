@@ -148,7 +148,8 @@ async fn ownerships(
             last_owner = None;
         }
 
-        let row = value.and_then(|value| decode_row(&tables.metadata, value).map_err(|error| failure = Some(error)).ok());
+        let row =
+            value.and_then(|value| decode_row(&tables.metadata, value).map_err(|error| failure = Some(error)).ok());
         let Some(object) = row.as_deref().map(LargeObject::of_row) else { return };
         let is_own_now = roles.has(*last_owner.get_or_insert(object.owner));
         if timestamp > manifest.end {

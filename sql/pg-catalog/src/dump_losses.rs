@@ -63,7 +63,11 @@ fn own_expressions(context: &Context) -> Vec<String> {
             let parents = child.parents.iter().filter_map(|id| context.catalog.table(*id));
             let mut inherited = parents.filter_map(|parent| expression(parent, parent.column(&column.name)?));
             if inherited.any(|text| Some(text) != expression(child, column)) {
-                lost.push(format!("column \"{}\" of {}", column.name, context.name_in_schema(child.schema_id, &child.name)));
+                lost.push(format!(
+                    "column \"{}\" of {}",
+                    column.name,
+                    context.name_in_schema(child.schema_id, &child.name)
+                ));
             }
         }
     }

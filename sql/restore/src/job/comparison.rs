@@ -29,7 +29,8 @@ pub(super) async fn compare(attempt: &Attempt<'_>, databases: &BTreeSet<u32>) ->
 
     let original = sql_backup::catalog_at(&node.database, snapshot.timestamp).await?;
     check_objects(attempt, &original, databases)?;
-    for table in plan.tables.iter().filter(|table| !(snapshot.lacks_large_objects && plan.stores_large_objects(table))) {
+    for table in plan.tables.iter().filter(|table| !(snapshot.lacks_large_objects && plan.stores_large_objects(table)))
+    {
         comparison.compare_table(table).await?;
     }
     Ok(())
