@@ -43,6 +43,7 @@ pub(crate) mod user_cast;
 pub(crate) mod views;
 pub(crate) mod volatility;
 pub(crate) mod window;
+pub(crate) mod xml_table;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicIsize};

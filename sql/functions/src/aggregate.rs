@@ -34,6 +34,7 @@ enum Kind {
     AnyValue,
     Bits,
     Strings,
+    Xml,
     Array,
     RangeUnion,
     RangeIntersection,
@@ -49,7 +50,7 @@ enum Kind {
     UserDefined,
 }
 
-const NAMES: [(Kind, &str); 16] = [
+const NAMES: [(Kind, &str); 17] = [
     (Kind::Count, "count"),
     (Kind::Sum, "sum"),
     (Kind::Average, "avg"),
@@ -58,6 +59,7 @@ const NAMES: [(Kind, &str); 16] = [
     (Kind::AnyValue, "any_value"),
     (Kind::Bits, "bit_and bit_or bit_xor"),
     (Kind::Strings, "string_agg"),
+    (Kind::Xml, "xmlagg"),
     (Kind::Array, "array_agg"),
     (Kind::RangeUnion, "range_agg"),
     (Kind::RangeIntersection, "range_intersect_agg"),
@@ -121,6 +123,7 @@ impl AggregateFunction {
             (Kind::AnyValue, [_]) => (None, args[0].clone()),
             (Kind::Strings, [Bytea, _]) => (Some(Bytea), Bytea.into()),
             (Kind::Strings, [_, _]) => (Some(Text), Text.into()),
+            (Kind::Xml, [_]) => (Some(PgType::Xml), PgType::Xml.into()),
             (Kind::OrderedSet, [ty]) if name == "percentile_cont" && *ty != Interval => {
                 (Some(Float8), PgType::Float8Array.into())
             }

@@ -59,6 +59,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         degrees::register,
         math::register,
         crate::random::register,
+        crate::sql_xml::register,
         specials::register,
         geometry::register,
         series::register,

@@ -56,6 +56,7 @@ mod snapshots;
 mod sort_keys;
 mod specials;
 mod sql_json;
+mod sql_xml;
 mod strings;
 mod system;
 mod system_columns;

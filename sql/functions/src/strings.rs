@@ -325,7 +325,7 @@ fn quotes(r: &mut Registry) {
 }
 
 /// An argument as a cast writes it, which is not always its text form: `true`, and `char(n)` without padding.
-fn cast_to_text(call: &Call<'_>, a: &[Datum], place: usize) -> Result<String, SqlError> {
+pub(super) fn cast_to_text(call: &Call<'_>, a: &[Datum], place: usize) -> Result<String, SqlError> {
     let cast = sql_types::cast(
         a[place].clone(),
         call.types[place],

@@ -1,11 +1,12 @@
-//! `xpath` and `xpath_exists`.
+//! `xpath`, `xpath_exists`, `XMLEXISTS` and `XMLTABLE`.
 //!
 //! Source: XPath 1.0; PostgreSQL 15 manual, 9.15.3.
 
 mod evaluate;
 mod library;
-mod serialize;
+pub(super) mod serialize;
 mod syntax;
+mod table;
 mod value;
 
 use PgType::{Bool, Text, TextArray, Xml, XmlArray};
@@ -13,7 +14,7 @@ use sql_error::{SqlError, checkpoint, code};
 use sql_types::special::xml::{Document, parse_document};
 use sql_types::{Datum, PgType, Special, to_text};
 
-use crate::registry::{Call, Registry, text};
+use crate::registry::{Arg, Call, Registry, Ret, text};
 use value::{Focus, Value};
 
 type Result<T = Datum> = std::result::Result<T, SqlError>;
@@ -21,10 +22,16 @@ type Result<T = Datum> = std::result::Result<T, SqlError>;
 pub(super) fn register(r: &mut Registry) {
     for args in [&[Text, Xml][..], &[Text, Xml, TextArray]] {
         r.strict("xpath", args, XmlArray, xpath);
-        r.strict("xpath_exists", args, Bool, |_, a| {
-            Ok(Datum::Bool(!matches!(search(a)?.1, Value::Nodes(nodes) if nodes.is_empty())))
-        });
+        r.strict("xpath_exists", args, Bool, exists);
     }
+    r.strict("xmlexists", &[Text, Xml], Bool, exists);
+
+    let args = [Arg::Is(PgType::Record), Arg::Is(Xml), Arg::Is(Text), Arg::Any];
+    r.set("xmltable", &args, Ret::Same(0), table::rows).variadic().called_on_null().stable();
+}
+
+fn exists(_: &Call<'_>, a: &[Datum]) -> Result {
+    Ok(Datum::Bool(!matches!(search(a)?.1, Value::Nodes(nodes) if nodes.is_empty())))
 }
 
 fn xpath(call: &Call<'_>, a: &[Datum]) -> Result {

@@ -44,6 +44,7 @@ mod schema_objects;
 mod sequence;
 mod session;
 mod sql_json;
+mod sql_xml;
 mod statement;
 mod statistics;
 mod table;

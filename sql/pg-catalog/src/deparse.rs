@@ -28,6 +28,7 @@ mod qualifier;
 mod query;
 mod scope;
 mod sql_json;
+mod sql_xml;
 mod using_joins;
 mod write;
 

@@ -1,4 +1,5 @@
-//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output, xmloption, extra_float_digits and client_encoding.
+//! The settings that say how values are written as text: DateStyle, IntervalStyle, bytea_output, xmloption,
+//! xmlbinary, extra_float_digits and client_encoding.
 //!
 //! Whatever is stored as text is in the default style, so that it means the same to every session.
 //!
@@ -21,6 +22,8 @@ pub struct TextStyle {
     pub escapes_bytea: bool,
     /// What is read as xml must be a document, not only content.
     pub xml_is_document: bool,
+    /// bytea within XML is written in hexadecimal, not in base64.
+    pub xml_binary_is_hex: bool,
     /// Floats are rounded to so many digits less than their type has, from 0 to 15; `None` for the shortest that read back the same.
     pub float_digits_less: Option<u8>,
 }

@@ -136,6 +136,7 @@ const STANDARD: &[&str] = &[
     "track_functions",
     "transaction_isolation",
     "transaction_read_only",
+    "xmlbinary",
     "xmloption",
 ];
 

@@ -102,6 +102,7 @@ impl ExprBuilder<'_> {
             ("age", [id]) if id.ty.base == PgType::Xid => {
                 Ok(Expr::new(Op::Effect(Effect::Transaction(TransactionFunction::Age)), args, PgType::Int4))
             }
+            ("xmltable", _) => self.xml_table(args),
             ("pg_collation_for", [only]) => self.collation_for(only),
             ("pg_typeof", [only]) if let Some(declared) = self.declared_row_type(&only.ty) => {
                 let row = self.coerce(only.clone(), declared)?;

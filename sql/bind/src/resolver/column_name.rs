@@ -8,6 +8,8 @@ use sqlparser::ast::{
 use super::call::trim_function;
 use crate::names::normalize;
 
+const IS_DOCUMENT: &str = "pg_catalog.xml_is_document";
+
 /// The last part of a name.
 fn last_part(name: &ObjectName) -> String {
     name.0.last().and_then(|part| part.as_ident()).map_or_else(String::new, normalize)
@@ -54,6 +56,10 @@ fn named_by_kind(expr: &Expr) -> Option<String> {
     Some(match expr {
         Expr::Identifier(ident) => normalize(ident),
         Expr::CompoundIdentifier(parts) => normalize(parts.last()?),
+        // This is the call behind IS DOCUMENT.
+        Expr::Function(function) if function.name.0.len() > 1 && function.name.to_string() == IS_DOCUMENT => {
+            return None;
+        }
         Expr::Function(function) => last_part(&function.name),
         Expr::Exists { negated: false, .. } => "exists".to_owned(),
         Expr::Extract { .. } => "extract".to_owned(),

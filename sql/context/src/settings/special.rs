@@ -46,6 +46,7 @@ pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: Stri
             return Err(known.invalid(&value).detail("List syntax is invalid."));
         }
         name if name.starts_with("tcp_") => value = settings.tcp.set(known, &value),
+        "xmlbinary" => settings.style.xml_binary_is_hex = value == "hex",
         "xmloption" => settings.style.xml_is_document = value == "document",
         "bytea_output" => settings.style.escapes_bytea = value == "escape",
         "extra_float_digits" => {

@@ -15,7 +15,7 @@ use super::{AggregateFunction, Kind};
 use crate::ranges::union_of;
 use crate::specials::add_money;
 use crate::strings::bounded;
-use crate::{json_build, jsonb};
+use crate::{json_build, jsonb, sql_xml};
 
 /// An aggregate at work.
 #[derive(Clone, Default)]
@@ -82,6 +82,8 @@ impl Accumulator {
                 *value = Datum::array(function.args[0].base, std::mem::take(args))
             }
             (Kind::Average, sums) if function.result.base == PgType::PgVector => vector::accumulate(sums, &args[0])?,
+            (Kind::Xml, Datum::Text(all)) => sql_xml::append(all, sql_xml::markup(&args[0])),
+            (Kind::Xml, all) => *all = Datum::Text(sql_xml::markup(&args[0]).to_owned()),
             (_, value @ Datum::Null) => *value = args.swap_remove(0),
             (Kind::Sum, sum) if function.result.base == PgType::PgVector => *sum = vector::add(sum, &args[0])?,
             (Kind::Sum, sum @ Datum::Special(_)) => *sum = add_money(sum, &args[0])?,
@@ -220,6 +222,7 @@ impl Accumulator {
             (Kind::RangeUnion, ty) => Ok(Datum::range(ty, union_of(value.elements()))),
             (Kind::JsonArray, _) => Ok(Datum::Json(format!("[{}]", value.as_str().unwrap_or_default()))),
             (Kind::JsonObject, _) => Ok(Datum::Json(format!("{{ {} }}", value.as_str().unwrap_or_default()))),
+            (Kind::Xml, _) => sql_xml::of_markup(value.as_str().unwrap_or_default().to_owned()),
             (Kind::Strings, _) => bounded(value.heap_bytes()).map(|_| value),
             _ => Ok(value),
         }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use sql_error::checkpoint;
 use sql_error::stack::level;
-use sql_types::special::xml::{Document, Node, NodeKind};
+use sql_types::special::xml::{Document, NodeKind};
 
 /// A string result.
-pub(super) fn text(text: &str) -> String {
+pub fn text(text: &str) -> String {
     escape(text).replace('\r', "&#x0d;")
 }
 
@@ -41,7 +41,7 @@ fn markup(document: &Document<'_>, id: usize, inherited: &[usize]) -> String {
                 content => format!("<{name}{attributes}>{content}</{name}>"),
             }
         }
-        NodeKind::Attribute | NodeKind::Declaration => format!(" {name}=\"{}\"", attribute_value(node)),
+        NodeKind::Attribute | NodeKind::Declaration => format!(" {name}=\"{}\"", attribute_value(&node.text)),
         NodeKind::Text => escape(&node.text).replace('\r', "&#13;"),
         NodeKind::Cdata => format!("<![CDATA[{}]]>", node.text),
         NodeKind::Comment => format!("<!--{}-->", node.text),
@@ -52,9 +52,10 @@ fn markup(document: &Document<'_>, id: usize, inherited: &[usize]) -> String {
     written
 }
 
-fn attribute_value(node: &Node<'_>) -> String {
+/// The text between the quotes of an attribute.
+pub fn attribute_value(text: &str) -> String {
     let mut value = String::new();
-    for c in checkpoint::each(escape(&node.text).chars()) {
+    for c in checkpoint::each(escape(text).chars()) {
         match c {
             '"' => value.push_str("&quot;"),
             '\t' | '\n' | '\r' => value.extend([format!("&#{};", u32::from(c))]),

@@ -132,7 +132,7 @@ impl Grammar<'_, '_> {
             "collation" => self.peek_nth(1) == "for",
             "coalesce" | "greatest" | "least" | "nullif" | "grouping" | "extract" | "overlay" | "position"
             | "substring" | "trim" | "treat" | "normalize" | "xmlconcat" | "xmlelement" | "xmlexists" | "xmlforest"
-            | "xmlparse" | "xmlpi" | "xmlroot" | "xmlserialize" | "xmltable" => self.peek_nth(1) == "(",
+            | "xmlparse" | "xmlpi" | "xmlroot" | "xmlserialize" => self.peek_nth(1) == "(",
             _ => false,
         }
     }
@@ -183,6 +183,7 @@ impl Grammar<'_, '_> {
                 let name = Ident { value: "pg_collation_for".to_owned(), ..name };
                 Ok(call_of(name, vec![self.parenthesized(Self::expression)?]))
             }
+            _ if word.starts_with("xml") => self.parenthesized(|grammar| grammar.xml_call(word)),
             other => Err(SqlError::unsupported(format!("the function {other}"))),
         }
     }

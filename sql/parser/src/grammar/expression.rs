@@ -5,7 +5,6 @@
 //!
 //! Sources: PostgreSQL 15 manual, "Operator Precedence".
 
-use sql_error::SqlError;
 use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator, Value};
 
 use super::call::{call_of, catalog_call};
@@ -242,10 +241,11 @@ impl Grammar<'_, '_> {
                     Expr::IsDistinctFrom(left, right)
                 });
             }
-            ("document", _) => return Err(SqlError::unsupported("IS DOCUMENT")),
-            _ if place == Place::Restricted => return self.unexpected(),
-            ("json" | "normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => {
-                let test = if self.at("json") {
+            (word, _) if place == Place::Restricted && word != "document" => return self.unexpected(),
+            ("document" | "json" | "normalized" | "nfc" | "nfd" | "nfkc" | "nfkd", _) => {
+                let test = if self.take("document") {
+                    super::call::catalog_call("xml_is_document", vec![*left])
+                } else if self.at("json") {
                     self.json_test(*left)?
                 } else {
                     let form = (!self.at("normalized")).then(|| self.normal_form()).transpose()?;

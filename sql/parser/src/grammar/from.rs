@@ -82,9 +82,12 @@ impl Grammar<'_, '_> {
         if self.at("(") {
             return self.parenthesized_source(lateral);
         }
-        if self.at_special_call() || self.take("rows from") {
-            let calls =
-                if self.at("(") { self.tuple(Self::listed_function)? } else { vec![self.nested(Self::operand)?] };
+        if self.at_special_call() || self.at("xmltable (") || self.take("rows from") {
+            let calls = match self.peek() {
+                "(" => self.tuple(Self::listed_function)?,
+                "xmltable" => vec![self.nested(Self::special_call)?],
+                _ => vec![self.nested(Self::operand)?],
+            };
             let calls = calls.into_iter().map(positional).collect();
             return self.function_source(lateral, vec![Ident::new(ROWS_FROM)].into(), calls);
         }

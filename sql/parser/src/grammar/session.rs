@@ -254,7 +254,10 @@ impl Grammar<'_, '_> {
             _ if self.take("session authorization") => {
                 Set::SessionAuthorization(if self.take("default") { None } else { Some(self.role()?) })
             }
-            ("xml", "option") => return Err(SqlError::unsupported("SET XML OPTION")),
+            _ if self.take("xml option") => {
+                let option = self.one_of([("document", "document"), ("content", "content")])?;
+                Set::Setting { name: setting("xmloption"), values: Some(vec![Expr::Identifier(Ident::new(option))]) }
+            }
             _ => self.setting_and_values()?,
         };
         Ok(StatementKind::Set { set, is_local })

@@ -14,6 +14,7 @@ use super::overloads::{Parameter, choose};
 use super::precedence::needs_parentheses;
 use super::qualifier;
 use super::scope::Scope;
+use super::sql_xml;
 
 /// Constructs that are written like calls, but whose names are keywords.
 const KEYWORD_CALLS: [&str; 9] = [
@@ -35,7 +36,7 @@ pub(super) fn invocation(scope: Scope<'_>, node: &Node, call: &Call, args: &[Str
         return text;
     }
 
-    if let Some(text) = operator_notation(scope, node, call, args) {
+    if let Some(text) = operator_notation(scope, node, call, args).or_else(|| sql_xml::notation(scope, node, args)) {
         return text;
     }
 

@@ -1,6 +1,6 @@
 //! Prints the items of FROM.
 
-use sql_catalog::definition::{Callee, Join, JoinKind, NodeId, NodeKind, RangeId, RangeKind, Sample};
+use sql_catalog::definition::{Callee, Join, JoinKind, Node, NodeId, NodeKind, RangeId, RangeKind, Sample};
 use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::pg_catalog::{stored_table, table};
 use sql_context::names::quote_identifier;
@@ -69,7 +69,7 @@ fn alias(scope: Scope<'_>, id: RangeId) -> String {
 
     let (has_column_list, types) = match &range.kind {
         kind if lists_definitions(kind) => (true, &[][..]),
-        RangeKind::Functions { calls, .. } if matches!(form_of(&scope.tree[calls[0]]), Some(Form::Table(_))) => {
+        RangeKind::Functions { calls, .. } if names_its_columns(&scope.tree[calls[0]]) => {
             (entry.needs_column_aliases(), &[][..])
         }
         RangeKind::Functions { column_types, .. } => (true, &column_types[..]),
@@ -88,6 +88,11 @@ fn alias(scope: Scope<'_>, id: RangeId) -> String {
         && !matches!(range.kind, RangeKind::Subquery { .. })
         && default_name(scope.tree, &scope.context.catalog, range) == Some(&entry.name);
     if is_implied { String::new() } else { format!(" {name}") }
+}
+
+/// Whether a function is `JSON_TABLE` or `XMLTABLE`.
+fn names_its_columns(function: &Node) -> bool {
+    matches!(form_of(function), Some(Form::Table(_))) || super::sql_xml::function_of(function) == Some("xmltable")
 }
 
 fn join(scope: Scope<'_>, id: RangeId, join: &Join) -> String {

@@ -4,6 +4,7 @@
 //! Source: XML 1.0, section 2.1 and the well-formedness constraints; PostgreSQL 15 manual, 8.13.
 
 mod document;
+mod names;
 
 use std::collections::BTreeSet;
 
@@ -15,6 +16,7 @@ use crate::input::utf8;
 use crate::{Encoding, PgType, Special, TextStyle, TypeSettings};
 
 pub use document::{Document, Node, NodeKind};
+pub use names::{escape_name, unescape_name};
 
 /// Parses a document into a tree.
 ///
@@ -35,7 +37,7 @@ pub fn check(text: &str, is_document: bool) -> Result<()> {
     let (checked, code, what) = if is_document {
         (as_document(), "2200M", "document")
     } else {
-        let start = declaration(text).map_or(0, |(length, ..)| length);
+        let start = text.len() - Declaration::split(text).1.len();
         let as_content = check_tokens(Tokenizer::from_fragment(text, start..text.len()), false);
         (as_content.or_else(|reason| as_document().map_err(|_| reason)), "2200N", "content")
     };
@@ -44,21 +46,44 @@ pub fn check(text: &str, is_document: bool) -> Result<()> {
 
 /// The text format: the declaration says only what is not the default.
 fn shown(text: &str) -> String {
-    match declaration(text) {
-        None => text.to_owned(),
-        Some((length, "1.0", None)) => text[length..].strip_prefix('\n').unwrap_or(&text[length..]).to_owned(),
-        Some((length, version, standalone)) => {
-            let standalone = standalone.map_or("", |is| if is { " standalone=\"yes\"" } else { " standalone=\"no\"" });
-            format!("<?xml version=\"{version}\"{standalone}?>{}", &text[length..])
+    match Declaration::split(text) {
+        (Declaration { version: Some("1.0"), standalone: None }, content) => {
+            content.strip_prefix('\n').unwrap_or(content).to_owned()
+        }
+        (declaration, content) => format!("{declaration}{content}"),
+    }
+}
+
+/// `<?xml version="…" standalone="…"?>`. It is displayed only if it differs from the defaults.
+#[derive(Clone, Copy, Default)]
+pub struct Declaration<'a> {
+    /// The version of XML.
+    pub version: Option<&'a str>,
+    /// `standalone`.
+    pub standalone: Option<bool>,
+}
+
+impl<'a> Declaration<'a> {
+    /// The declaration that a text begins with, which is empty if there is none, and the rest of the text.
+    pub fn split(text: &'a str) -> (Declaration<'a>, &'a str) {
+        let may_have_one = text.trim_start_matches('\u{feff}').starts_with("<?xml");
+        match may_have_one.then(|| Tokenizer::from(text).next()).flatten() {
+            Some(Ok(Token::Declaration { version, standalone, span, .. })) => {
+                (Declaration { version: Some(version.as_str()), standalone }, &text[span.end()..])
+            }
+            _ => (Declaration::default(), text),
         }
     }
 }
 
-/// The bytes, the version and the `standalone` of the declaration that a text begins with.
-fn declaration(text: &str) -> Option<(usize, &str, Option<bool>)> {
-    match Tokenizer::from(text).next()?.ok()? {
-        Token::Declaration { version, standalone, span, .. } => Some((span.end(), version.as_str(), standalone)),
-        _ => None,
+impl std::fmt::Display for Declaration<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (self.version.unwrap_or("1.0"), self.standalone) {
+            ("1.0", None) => Ok(()),
+            (version, None) => write!(f, "<?xml version=\"{version}\"?>"),
+            (version, Some(true)) => write!(f, "<?xml version=\"{version}\" standalone=\"yes\"?>"),
+            (version, Some(false)) => write!(f, "<?xml version=\"{version}\" standalone=\"no\"?>"),
+        }
     }
 }
 
