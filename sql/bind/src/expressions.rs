@@ -48,6 +48,7 @@ pub(crate) mod xml_table;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicIsize};
 
+use sql_catalog::definition::Derivation;
 use sql_functions::FunctionContext;
 use sql_types::{Field, PgType};
 
@@ -110,6 +111,8 @@ pub struct ExprBuilder<'a> {
     pub(crate) has_complex_constants: AtomicBool,
     /// See [`ExprBuilder::function_row_type`].
     function_rows: Vec<(Arc<[Field]>, PgType)>,
+    /// Those of the stored tree that is being lowered, or of the new definition.
+    pub(crate) derivations: Vec<Derivation>,
     pub(crate) constraints: KnownConstraints,
     /// Set while the resolver infers types.
     pub(crate) observed: Option<Observed>,
@@ -145,6 +148,7 @@ impl<'a> ExprBuilder<'a> {
             constant_growth: 0.into(),
             has_complex_constants: false.into(),
             function_rows: Vec::new(),
+            derivations: Vec::new(),
             constraints: KnownConstraints::new(),
             observed: None,
         }

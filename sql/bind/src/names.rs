@@ -115,9 +115,5 @@ pub(crate) fn unnested(mut expr: &Ast) -> &Ast {
     expr
 }
 
-/// The columns of a sequence's one row.
-pub(crate) const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
-    [("last_value", PgType::Int8), ("log_cnt", PgType::Int8), ("is_called", PgType::Bool)];
-
 /// The function that tells which command a MERGE has applied to a row.
 pub(crate) const MERGE_ACTION: &str = "merge_action";

@@ -41,5 +41,5 @@ pub use query::{
 pub use range::{FunctionColumn, Join, JoinKind, Range, RangeKind, Sample};
 pub use references::Reference;
 pub use stored::StoredDefinition;
-pub use tree::{Definition, Root, Tree};
+pub use tree::{Definition, Derivation, Root, Tree};
 pub use write::{ConflictClause, Insertion, SetClause, WhenClause, Write, WriteAction};

@@ -32,3 +32,9 @@ pub use layout::{SystemColumn, SystemTable, stored_table, table, table_by_oid, t
 pub use settings::pg_settings;
 pub use statistics_function::StatisticsFunction;
 pub use view_function::ViewFunction;
+
+/// The columns of a sequence's one row.
+pub const SEQUENCE_COLUMNS: [(&str, sql_types::PgType); 3] = {
+    use sql_types::PgType::{Bool, Int8};
+    [("last_value", Int8), ("log_cnt", Int8), ("is_called", Bool)]
+};

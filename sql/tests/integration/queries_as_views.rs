@@ -23,9 +23,6 @@ const RENAMES: &str = "
     SELECT format('ALTER TABLE %s RENAME TO renamed_%s', oid::regclass, oid)
     FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r'";
 
-/// The queries that a view cannot hold, by a part of their 0A000 error.
-const REFUSALS: [&str; 2] = ["a view of a sequence", "of a parent's and a child's whole rows"];
-
 #[test]
 #[ignore = "slow"]
 fn all_corpus_queries() {
@@ -76,7 +73,6 @@ async fn compare_with_view(session: &mut Session, query: &str) -> Option<Result<
         run(session, &query).await.ok()?;
         match run(session, &format!("CREATE TEMP VIEW as_view AS {query}")).await {
             Err(error) if error.code == sql_error::code::READ_ONLY_SQL_TRANSACTION => return None,
-            Err(error) if REFUSALS.iter().any(|part| error.message.contains(part)) => return None,
             Err(error) => return Some(Err(error.to_string())),
             Ok(_) => {}
         }

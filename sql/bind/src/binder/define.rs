@@ -308,7 +308,8 @@ impl Binder<'_> {
         }
 
         let grouped_tables = std::mem::take(&mut self.grouped_tables).into_iter().collect();
-        Ok((Tree { grouped_tables, ..resolved.into_stored(self.context, root)? }, lowered))
+        let derivations = std::mem::take(&mut self.exprs.derivations);
+        Ok((Tree { grouped_tables, derivations, ..resolved.into_stored(self.context, root)? }, lowered))
     }
 
     /// Wraps the tree of a view or a condition, with the summary of what it uses.

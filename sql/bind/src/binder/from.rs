@@ -173,13 +173,12 @@ impl Binder<'_> {
         let (start, lock) = (self.scope().items.len(), self.scope().locks.mode_of(Some(id)));
         let (rel, mut item) = match &tree[id].kind {
             RangeKind::Join(_) => return level(|| self.joined(tree, id)),
-            RangeKind::Relation { id, is_only, sample } => match self.context.catalog.table(*id) {
-                Some(table) => {
-                    let (rel, item) = self.read(table, *is_only, lock)?;
-                    (sample.iter().try_fold(rel, |rel, sample| self.sampled(tree, rel, &item, sample))?, item)
-                }
-                None => self.sequence_row(*id)?,
-            },
+            RangeKind::Relation { id, is_only, sample } => {
+                let table = self.context.catalog.table(*id).ok_or_else(|| missing("relation"))?;
+                let (rel, item) = self.read(table, *is_only, lock)?;
+                (sample.iter().try_fold(rel, |rel, sample| self.sampled(tree, rel, &item, sample))?, item)
+            }
+            RangeKind::Sequence(id) => self.sequence_row(*id)?,
             RangeKind::System { schema, name } => self.system_range(schema, name, &tree[id].columns)?,
             RangeKind::Cte(name) => {
                 let (rel, columns) = self.read_named(name)?.ok_or_else(|| missing("WITH query"))?;

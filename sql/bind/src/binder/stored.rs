@@ -53,7 +53,7 @@ impl Binder<'_> {
         match stored {
             StoredDefinition::Legacy(text) => self.with_expression(&parse_expression(text)?, lower),
             StoredDefinition::Resolved(tree) => match tree.root {
-                Root::Expression(root) => self.in_tree(true, Vec::new(), |binder| lower(binder, tree, root)),
+                Root::Expression(root) => self.in_stored_tree(tree, |binder| lower(binder, tree, root)),
                 Root::Query(_) => Err(SqlError::internal("expected a stored expression, found a query")),
             },
         }
@@ -65,9 +65,17 @@ impl Binder<'_> {
         lower: impl FnOnce(&mut Self, &Tree, QueryId) -> Result<T>,
     ) -> Result<T> {
         match tree.root {
-            Root::Query(root) => self.in_tree(true, Vec::new(), |binder| lower(binder, tree, root)),
+            Root::Query(root) => self.in_stored_tree(tree, |binder| lower(binder, tree, root)),
             Root::Expression(_) => Err(SqlError::internal("expected a stored query, found an expression")),
         }
+    }
+
+    fn in_stored_tree<T>(&mut self, tree: &Tree, lower: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = std::mem::replace(&mut self.exprs.derivations, tree.derivations.clone());
+        let lowered = self.in_tree(true, Vec::new(), lower);
+
+        self.exprs.derivations = outer;
+        lowered
     }
 
     /// Makes a row of a table visible to expressions, under the table's own name or an alias.

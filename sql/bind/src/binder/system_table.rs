@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use sql_catalog::pg_catalog::{self, SystemTable};
+use sql_catalog::pg_catalog::{self, SEQUENCE_COLUMNS, SystemTable};
 use sql_catalog::{Acl, BuiltIn, Privileges, READ_ALL_DATA_OID, READ_ALL_STATS_OID};
 use sql_types::{Datum, PgType};
 
 use super::Binder;
 use super::item::Item;
 use crate::errors::{Result, missing};
-use crate::names::SEQUENCE_COLUMNS;
 use crate::tree::{ColumnId, Effect, Expr, Node, Op, Rel};
 
 impl Binder<'_> {
@@ -95,11 +94,14 @@ impl Binder<'_> {
     pub(super) fn sequence_row(&mut self, id: u32) -> Result<(Rel, Item)> {
         let sequence = self.context.catalog.sequence(id).ok_or_else(|| missing("relation"))?;
 
-        // The executor checks each read of its values.
-        self.strict_roles().require(sequence.securable(), Privileges::SELECT)?;
+        // A view reads with its owner's privileges. Otherwise the executor checks each read for the current user.
+        let is_authorized = self.exprs.views.is_within();
+        let roles = if is_authorized { self.roles() } else { self.strict_roles() };
+        roles.require(sequence.securable(), Privileges::SELECT)?;
 
         let read = |effect, ty: PgType| {
-            Expr::new(Op::Effect(effect), vec![Expr::constant(Datum::Oid(id), PgType::Regclass)], ty)
+            let args = vec![Expr::constant(Datum::Oid(id), PgType::Regclass), Expr::boolean(is_authorized)];
+            Expr::new(Op::Effect(effect), args, ty)
         };
         let values = [
             read(Effect::SequenceValue, PgType::Int8),

@@ -234,7 +234,7 @@ impl ExprBuilder<'_> {
             }
             fail(code::DATATYPE_MISMATCH, format!("{construct} types {one} and {other} cannot be matched"))
         })?;
-        let base = if base == PgType::Record { self.common_ancestor(&exprs, construct)?.unwrap_or(base) } else { base };
+        let base = if base == PgType::Record { self.common_ancestor(&exprs, construct).unwrap_or(base) } else { base };
         let exprs = exprs.into_iter().map(|expr| self.coerce(expr, base)).collect::<Result<Vec<_>>>()?;
         let mut types = exprs.iter().filter(|expr| expr.as_const() != Some(&Datum::Null)).map(|expr| &expr.ty);
         let ty = types.next().filter(|first| types.all(|ty| ty == *first)).cloned();

@@ -1,6 +1,6 @@
 //! Composite types: their fields, and rows that are cast to them.
 
-use sql_catalog::definition::FieldRef;
+use sql_catalog::definition::{Derivation, FieldRef};
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
@@ -95,19 +95,24 @@ impl ExprBuilder<'_> {
     }
 
     /// The row type among those of `values` that all the others derive from.
-    pub(crate) fn common_ancestor(&self, values: &[Expr], construct: &str) -> Result<Option<PgType>> {
+    pub(crate) fn common_ancestor(&mut self, values: &[Expr], construct: &str) -> Option<PgType> {
         let mut types = Vec::from_iter(values.iter().map(|value| value.ty.base).filter(|ty| *ty != PgType::Unknown));
         types.dedup();
-        let derives = |ty: PgType, base: PgType| ty == base || self.context.catalog.is_derived_row_type(ty, base);
-        let mut relations = types.iter().copied().filter(|base| base.relation().is_some());
-        let Some(base) = relations.find(|base| types.iter().all(|ty| derives(*ty, *base))) else { return Ok(None) };
 
-        // A definition does not store the conversions of these, so they would end with the inheritance.
-        if matches!(construct, "UNION" | "INTERSECT" | "EXCEPT" | "JOIN/USING") && self.is_defining {
-            let feature = format!("{construct} of a parent's and a child's whole rows in a stored definition");
-            return Err(SqlError::unsupported(feature).hint("Cast the child's row to its parent's type."));
+        let derivation = |ty: PgType, base: PgType| Some(Derivation { table: ty.relation()?, ancestor: base.relation()? });
+        let derives = |ty: PgType, base: PgType| {
+            ty == base
+                || self.context.catalog.is_derived_row_type(ty, base)
+                || derivation(ty, base).is_some_and(|own| self.derivations.contains(&own))
+        };
+        let mut relations = types.iter().copied().filter(|base| base.relation().is_some());
+        let base = relations.find(|base| types.iter().all(|ty| derives(*ty, *base)))?;
+
+        // The conversions of these have no nodes in a stored tree.
+        if self.is_defining && matches!(construct, "UNION" | "INTERSECT" | "EXCEPT" | "JOIN/USING") {
+            self.derivations.extend(types.iter().filter(|ty| **ty != base).filter_map(|ty| derivation(*ty, base)));
         }
-        Ok(Some(base))
+        Some(base)
     }
 
     /// Converts a relation's row to another row type, such as its parent's. Fields match by name.

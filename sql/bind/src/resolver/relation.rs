@@ -11,7 +11,7 @@ use sqlparser::tokenizer::Location;
 use super::Resolver;
 use super::scope::{Item, SYSTEM_COLUMNS};
 use crate::errors::{Result, fail, placed};
-use crate::names::{SEQUENCE_COLUMNS, name_parts, undefined_table};
+use crate::names::{name_parts, undefined_table};
 
 /// What such a name refers to.
 enum Relation<'a> {
@@ -55,10 +55,10 @@ impl<'a> Resolver<'a> {
                 (RangeKind::Relation { id: table.id, is_only, sample }, self.table_item(table, self.next_range()))
             }
             Relation::Sequence(id) => {
-                let columns = self.numbered_columns(SEQUENCE_COLUMNS.map(|(name, ty)| (name, ty.into())));
+                let columns = self.numbered_columns(pg_catalog::SEQUENCE_COLUMNS.map(|(name, ty)| (name, ty.into())));
                 let schema =
                     self.context.catalog.sequence(id).and_then(|sequence| self.schema_name(sequence.schema_id));
-                (RangeKind::Relation { id, is_only, sample }, Item { columns, schema, ..Item::default() })
+                (RangeKind::Sequence(id), Item { columns, schema, ..Item::default() })
             }
         };
         Ok((kind, Item { name: Some(name.into()), ..item }))
@@ -135,9 +135,6 @@ impl<'a> Resolver<'a> {
             }
             Some(RelationRef::Composite(_)) => {
                 fail(code::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", parts.join(".")))
-            }
-            Some(RelationRef::Sequence(_)) if self.exprs.views.is_defining => {
-                Err(SqlError::unsupported("a view of a sequence"))
             }
             Some(RelationRef::Sequence(id)) => Ok(Relation::Sequence(id)),
             None => match path

@@ -166,8 +166,7 @@ impl<'a> Resolver<'a> {
         };
 
         match self.tree[range].kind {
-            RangeKind::Relation { id, .. } if self.context.catalog.table(id).is_some() => Ok(range),
-            RangeKind::Subquery { .. } => Ok(range),
+            RangeKind::Relation { .. } | RangeKind::Subquery { .. } => Ok(range),
             RangeKind::AliasedJoin { .. } => {
                 fail(code::FEATURE_NOT_SUPPORTED, format!("{clause} cannot be applied to a join"))
             }

@@ -17,9 +17,9 @@ pub enum Effect {
     LastVal,
     /// `pg_sequence_last_value`: NULL for a sequence that was not drawn from.
     SequenceLastValue,
-    /// `is_called` of a sequence that is read like a table.
+    /// `is_called` of a sequence that is read like a table. The second argument says that SELECT on it has been checked.
     SequenceIsCalled,
-    /// The column `last_value` of a sequence: the first value then.
+    /// The same for `last_value`, which is the first value until then.
     SequenceValue,
     /// `pg_get_sequence_data`: both columns as a row.
     SequenceData,

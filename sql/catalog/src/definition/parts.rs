@@ -49,7 +49,7 @@ impl Tree {
             Part::Node(id) => self.add_node(id, &mut parts),
             Part::Query(id) => parts.query(&self[id]),
             Part::Range(id) => match &self[id].kind {
-                RangeKind::Owner | RangeKind::System { .. } | RangeKind::Cte(_) => {}
+                RangeKind::Owner | RangeKind::Sequence(_) | RangeKind::System { .. } | RangeKind::Cte(_) => {}
                 RangeKind::Relation { sample, .. } => {
                     parts.nodes(sample.iter().flat_map(|sample| [Some(sample.percentage), sample.seed]).flatten());
                 }

@@ -46,6 +46,9 @@ pub enum RangeKind {
         #[serde(rename = "sample", default, skip_serializing_if = "Option::is_none")]
         sample: Option<Sample>,
     },
+    /// The sequence with this OID, read as a table of one row. Needs cluster version 6.
+    #[serde(rename = "sequence")]
+    Sequence(u32),
     /// A system table or view. It and its columns are identified by name, which is stable across releases.
     #[serde(rename = "system")]
     System {

@@ -37,8 +37,8 @@ pub enum Reference {
     Routine(u32),
     /// An extension.
     Extension(u32),
-    /// The value of a constant of this OID alias type, such as the `regclass` in `nextval`. The object may be built in,
-    /// or may not exist.
+    /// The value of a constant of this OID alias type, such as the `regclass` in `nextval`, or a sequence in FROM. The
+    /// object may be built in, or may not exist.
     Object(PgType, u32),
 }
 
@@ -57,6 +57,7 @@ impl Tree {
         for range in &self.ranges {
             match &range.kind {
                 RangeKind::Relation { id, .. } => found.extend([Reference::Relation(*id)]),
+                RangeKind::Sequence(id) => found.extend([Reference::Object(PgType::Regclass, *id)]),
                 RangeKind::Functions { column_types, .. } => {
                     found.extend(column_types.iter().filter_map(type_reference))
                 }

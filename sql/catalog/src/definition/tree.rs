@@ -45,6 +45,20 @@ pub struct Tree {
     /// The tables whose primary key lets a query select columns that it does not group by.
     #[serde(rename = "grouped_tables", default, skip_serializing_if = "Vec::is_empty")]
     pub grouped_tables: Vec<u32>,
+    /// What its set operations and `USING` joins rely on. Needs cluster version 6.
+    #[serde(rename = "derivations", default, skip_serializing_if = "Vec::is_empty")]
+    pub derivations: Vec<Derivation>,
+}
+
+/// Says that a table's rows are converted to its ancestor's row type where both meet, also after the inheritance has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Derivation {
+    /// The table's OID.
+    #[serde(rename = "table")]
+    pub table: u32,
+    /// The ancestor's OID.
+    #[serde(rename = "ancestor")]
+    pub ancestor: u32,
 }
 
 /// The top of a [`Tree`].
@@ -136,6 +150,7 @@ impl Default for Tree {
             ranges: Vec::new(),
             windows: Vec::new(),
             grouped_tables: Vec::new(),
+            derivations: Vec::new(),
         }
     }
 }

@@ -27,6 +27,7 @@ impl Tree {
         self.nodes.iter().any(|node| matches!(&node.kind, NodeKind::SystemColumn(_, name) if name == "xmax"))
             || self.nodes.iter().any(|node| matches!(node.kind, NodeKind::SqlJson(_)))
             || self.queries.iter().any(|query| is_new_query(&query.body) || query.with.iter().any(is_merge_item))
+            || !self.derivations.is_empty()
             || self.has_bytewise_key()
             || self.nodes.iter().any(|node| self.is_new_literal(node))
             || self.ranges.iter().any(|range| self.is_new_range(range))
@@ -82,6 +83,7 @@ impl Tree {
     fn is_new_range(&self, range: &Range) -> bool {
         match &range.kind {
             RangeKind::Relation { sample: Some(sample), .. } => !self.is_made_of_constants(sample.percentage),
+            RangeKind::Sequence(_) => true,
             // A built-in function with a column definition list within ROWS FROM.
             RangeKind::Functions { calls, outputs, .. } => outputs.iter().any(|output| {
                 let call = &self[calls[output.call]].kind;

@@ -33,6 +33,8 @@ fn definitions() {
         ..Tree::default()
     };
     golden.json("Tree", tree);
+    let derivations = vec![golden.json("Derivation", Derivation { table: 12, ancestor: 13 })];
+    golden.json("Tree.derivations", Tree { derivations, ..Tree::default() });
 
     golden.json_variants(variants! { StoredDefinition: Resolved(Definition::next_value(11)), Legacy("a > 0".into()) });
 }
@@ -252,6 +254,7 @@ fn range(golden: &mut Golden) -> Range {
     let kinds = variants! { RangeKind:
         Owner,
         Relation { id: 1, is_only: false, sample: Some(golden.json("Sample", sample)) },
+        Sequence(1),
         System { schema: "pg_catalog".into(), name: "pg_class".into() },
         Cte("walk".into()),
         Subquery { query: QUERY, is_lateral: true },

@@ -234,7 +234,7 @@ impl<'p> Execution<'p> {
                 Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),
                 Op::Effect(Effect::SequenceData) => Box::pin(self.sequence_data(&values[0])).await,
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
-                    Box::pin(self.sequence_column(*column, &values[0])).await
+                    Box::pin(self.sequence_column(*column, &values[0], matches!(values[1], Datum::Bool(true)))).await
                 }
                 Op::Effect(Effect::Transaction(function)) => {
                     Box::pin(crate::transaction_id::call(self.running, *function, &values, expr.ty.base)).await

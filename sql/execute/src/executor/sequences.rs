@@ -89,10 +89,12 @@ impl<'p> Execution<'p> {
     }
 
     /// `last_value` or `is_called` of a sequence that is read like a table. Both come from one read.
-    pub(super) async fn sequence_column(&mut self, column: Effect, id: &Datum) -> Result<Datum> {
+    pub(super) async fn sequence_column(&mut self, column: Effect, id: &Datum, is_authorized: bool) -> Result<Datum> {
         let running = self.running.with_current_settings();
         let sequence = running.sequence(id.as_i64().unwrap_or_default() as u32)?;
-        running.catalog.enabled_in(&running.view).require(sequence.securable(), Privileges::SELECT)?;
+        if !is_authorized {
+            running.catalog.enabled_in(&running.view).require(sequence.securable(), Privileges::SELECT)?;
+        }
         running.transaction.require_sequential()?;
         running.lock_sequence(sequence.id, LockMode::AccessShare).await?;
 
@@ -118,8 +120,8 @@ impl<'p> Execution<'p> {
 
         let mut values = vec![Datum::Null; 2];
         if is_readable {
-            values[0] = self.sequence_column(Effect::SequenceValue, id).await?;
-            values[1] = self.sequence_column(Effect::SequenceIsCalled, id).await?;
+            values[0] = self.sequence_column(Effect::SequenceValue, id, false).await?;
+            values[1] = self.sequence_column(Effect::SequenceIsCalled, id, false).await?;
         }
         Datum::record(Effect::sequence_fields(), values)
     }

@@ -30,6 +30,7 @@ pub(super) fn column_type(tree: &Tree, catalog: &Catalog, column: ColumnRef) -> 
 
     match &range.kind {
         RangeKind::Relation { id, .. } => Some(catalog.table(*id)?.column_by_id(column.column)?.full_type()),
+        RangeKind::Sequence(_) => Some(pg_catalog::SEQUENCE_COLUMNS.get(index)?.1.into()),
         RangeKind::System { schema, name } => {
             let mut columns = pg_catalog::stored_table(schema, name, &range.columns)?.columns.iter();
             Some(columns.find(|known| known.name == range.columns[index])?.ty.into())

@@ -23,6 +23,7 @@ pub(super) fn item(scope: Scope<'_>, id: RangeId) -> String {
         RangeKind::Relation { id, is_only, .. } => {
             format!("{}{}", when(*is_only, "ONLY "), relation(scope, scope.context.relation(*id)))
         }
+        RangeKind::Sequence(id) => relation(scope, scope.context.relation(*id)),
         // PostgreSQL has an extension's view only in the extension's schema.
         RangeKind::System { schema, name }
             if let Some(home) = table(schema, name).and_then(|view| scope.context.extension_schema(view)) =>

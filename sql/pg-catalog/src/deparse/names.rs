@@ -278,6 +278,7 @@ impl Builder<'_> {
 pub(super) fn default_name<'a>(tree: &'a Tree, catalog: &'a Catalog, range: &'a Range) -> Option<&'a str> {
     Some(match &range.kind {
         RangeKind::Relation { id, .. } => catalog.table(*id).map_or(MISSING, |table| &table.name),
+        RangeKind::Sequence(id) => catalog.sequence(*id).map_or(MISSING, |sequence| &sequence.name),
         RangeKind::System { name, .. } | RangeKind::Cte(name) => name,
         RangeKind::Subquery { .. } => "unnamed_subquery",
         RangeKind::Functions { calls, .. } => match &tree[*calls.first()?].kind {

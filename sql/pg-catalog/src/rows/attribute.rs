@@ -1,7 +1,7 @@
 //! Columns and their defaults.
 
 use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
-use sql_catalog::pg_catalog::{Context, SystemTable};
+use sql_catalog::pg_catalog::{Context, SEQUENCE_COLUMNS, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
 use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType, Type, to_text};
@@ -9,10 +9,6 @@ use sql_types::{Datum, PgType, Type, to_text};
 use super::roles::acl;
 use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, text, texts};
 use crate::{Printer, Selection};
-
-/// A sequence's columns, as `SELECT * FROM sequence` shows them.
-const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
-    [("last_value", PgType::Int8), ("log_cnt", PgType::Int8), ("is_called", PgType::Bool)];
 
 /// One column of any relation.
 struct Attribute<'a> {

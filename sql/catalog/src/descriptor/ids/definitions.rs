@@ -3,7 +3,7 @@
 use sql_types::{Domain, Field, PgType, Type};
 
 use crate::definition::{
-    Call, Callee, Constant, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind, StoredDefinition,
+    Call, Callee, Constant, Derivation, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind, StoredDefinition,
     Tree,
 };
 use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
@@ -16,7 +16,12 @@ visit_fields! {
     Field { ids: [], nested: [ty], plain: [name] }
 
     // Queries and windows refer to objects only through nodes and range entries.
-    Tree { ids: [grouped_tables: Reference], nested: [nodes, ranges], plain: [format, root, levels, queries, windows] }
+    Tree {
+        ids: [grouped_tables: Reference],
+        nested: [nodes, ranges, derivations],
+        plain: [format, root, levels, queries, windows]
+    }
+    Derivation { ids: [table: Reference, ancestor: Reference], nested: [], plain: [] }
     Node { ids: [], nested: [kind, ty], plain: [args] }
     Call {
         ids: [],
@@ -140,7 +145,7 @@ impl VisitIds for FieldRef {
 impl VisitIds for RangeKind {
     fn visit_ids(&mut self, visit: &mut Visitor<'_>) {
         match self {
-            RangeKind::Relation { id, is_only: _, sample: _ } => visit(IdKind::Reference, id),
+            RangeKind::Relation { id, is_only: _, sample: _ } | RangeKind::Sequence(id) => visit(IdKind::Reference, id),
             RangeKind::Functions { calls: _, outputs, column_types, with_ordinality: _, is_lateral: _ } => {
                 outputs.visit_ids(visit);
                 column_types.visit_ids(visit);
