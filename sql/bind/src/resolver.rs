@@ -32,6 +32,7 @@ mod relation;
 mod returning;
 mod scope;
 mod select;
+mod sort_key;
 mod sql_json;
 mod store;
 mod subquery;

@@ -32,7 +32,7 @@ pub use constant::Constant;
 pub use field::{FieldOwner, FieldRef};
 pub use node::{
     Call, CallSyntax, Callee, ColumnRef, Frame, FrameBound, FrameExclusion, FrameUnits, Node, NodeId, NodeKind,
-    QueryId, RangeId, SortKey, SubqueryKind, Subscript, Test, Window, WindowId,
+    QueryId, RangeId, SortFamily, SortKey, SubqueryKind, Subscript, Test, Window, WindowId,
 };
 pub use parts::Part;
 pub use query::{

@@ -65,6 +65,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         series::register,
         arrays::register,
         ordered_set::register,
+        super::record_images::register,
         super::crosstab::register,
         super::snapshots::register,
         super::transitions::register,

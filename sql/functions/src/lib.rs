@@ -47,6 +47,7 @@ mod partition_tree;
 mod polymorphic;
 mod random;
 mod ranges;
+mod record_images;
 mod regexp;
 mod regions;
 mod registry;
@@ -75,6 +76,7 @@ pub use letters::Letters;
 pub use like::like_prefix;
 pub use parameters::{Parameter, parameter_lists};
 pub use polymorphic::Polymorphism;
+pub use record_images::RECORD_IMAGE;
 pub use regexp::is_valid_regex;
 pub use registry::{FunctionContext, Resolved, Rows};
 pub use resolve::{

@@ -2,21 +2,34 @@
 //!
 //! Each is kept beside the tree, under the place in the text of the node that it belongs to. They are lost when a tree is printed, so
 //! none of them may stand in an expression that a table keeps. What may stand there is a node that prints as it is written:
-//! [`BETWEEN_SYMMETRIC`].
+//! [`BETWEEN_SYMMETRIC`], or the operator of a [sort key](sort_key_parts).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlparser::ast::{Expr, Ident, Select, WithFill};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, OrderByExpr, Select};
 use sqlparser::tokenizer::Location;
 
 /// The custom operator of `x BETWEEN SYMMETRIC a AND b`. Its right operand is `a AND b`.
 pub const BETWEEN_SYMMETRIC: &str = "BETWEEN SYMMETRIC";
 
-/// Marks a sort key with `USING ~<~` or `USING ~>~`, in place of a clause that PostgreSQL does not have.
-pub const BYTEWISE: WithFill = WithFill { from: None, to: None, step: None };
+/// The custom operator of the sort key `x USING operator`. Its right operand is the operator's qualified name.
+pub(crate) const SORT_USING: &str = "USING";
 
 /// The name, without quotes, of the table function `ROWS FROM (f(…), …)`. Its arguments are the calls.
 pub const ROWS_FROM: &str = "ROWS FROM";
+
+/// The value of a sort key, and the qualified name of the operator after USING, which is empty if there is none.
+pub fn sort_key_parts(key: &OrderByExpr) -> (&Expr, &[Ident]) {
+    match &key.expr {
+        Expr::BinaryOp { left, op: BinaryOperator::Custom(word), right }
+            if word == SORT_USING
+                && let Expr::CompoundIdentifier(operator) = &**right =>
+        {
+            (left, operator)
+        }
+        value => (value, &[]),
+    }
+}
 
 /// What a statement says beside its tree.
 #[derive(Debug, Default)]

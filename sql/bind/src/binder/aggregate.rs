@@ -15,7 +15,6 @@ const GROUPING_ARGS_MAX: usize = 31;
 
 impl Binder<'_> {
     pub(super) fn aggregate_call(&mut self, tree: &Tree, node: &def::Node, call: &Call) -> Result<Expr> {
-        let is_bytewise = call.within_group.iter().any(|key| key.is_bytewise);
         let operands = self
             .in_clause(Clause::Grouped("aggregate function calls"), |binder| binder.call_operands(tree, node, call))?;
         let TypedAggregate { call, computed, result } = self.exprs.typed_aggregate(call, operands)?;
@@ -23,13 +22,7 @@ impl Binder<'_> {
         let depth = self.owner(call.args.iter().chain(&call.filter))?;
         let is_volatile = call.args.iter().chain(&call.filter).any(Expr::is_volatile);
         let column = self.intern(depth, |scope| &mut scope.aggregates, call, computed, is_volatile);
-        let mut value = self.exprs.aggregate_value(result, column)?;
-
-        // USING decides only the order. The chosen value keeps its own collation.
-        if is_bytewise {
-            value.ty.collation = node.ty.collation;
-        }
-        Ok(value)
+        self.exprs.aggregate_value(result, column)
     }
 
     /// `GROUPING(…)`.

@@ -1,6 +1,5 @@
 //! Lowers calls of functions and procedures.
 
-use crate::expressions::collation::bytewise;
 use crate::names::MERGE_ACTION;
 use sql_catalog::definition::{self as def, Call, CallSyntax, Callee, NodeId, NodeKind, Tree};
 use sql_error::{SqlError, code};
@@ -96,16 +95,16 @@ impl Binder<'_> {
 
         Ok(CallOperands {
             args: args?,
-            within_group: self.sort_values(tree, &call.within_group)?,
+            within_group: call.within_group.iter().map(|key| self.expression(tree, key.key)).collect::<Result<_>>()?,
             order: self.sort_values(tree, &call.order_by)?,
             filter: call.filter.map(|filter| self.expression(tree, filter)).transpose()?,
         })
     }
 
     pub(super) fn sort_values(&mut self, tree: &Tree, keys: &[def::SortKey<NodeId>]) -> Result<Vec<Expr>> {
-        let lower = |key: &def::SortKey<NodeId>| match self.expression(tree, key.key)? {
-            value if key.is_bytewise => bytewise(value, key.is_descending),
-            value => Ok(value),
+        let lower = |key: &def::SortKey<NodeId>| {
+            let value = self.expression(tree, key.key)?;
+            self.exprs.in_family(value, key.family)
         };
         keys.iter().map(lower).collect()
     }

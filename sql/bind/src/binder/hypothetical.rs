@@ -38,7 +38,11 @@ impl Binder<'_> {
         self.scopes[depth].hypothetical_columns.extend(direct.iter().flat_map(Expr::columns));
         let precedes = self.sorts_before(name, call, &keys, &direct)?;
         let counted = Expr::connect(Op::And, filter.iter().cloned().chain([precedes]).collect());
-        let keys = keys.into_iter().map(|key| self.exprs.sortable(key)).collect::<Result<Vec<_>>>()?;
+        let sortable = |(key, order): (Expr, &def::SortKey<def::NodeId>)| {
+            let key = self.exprs.in_family(key, order.family)?;
+            self.exprs.sortable(key)
+        };
+        let keys = keys.into_iter().zip(&call.within_group).map(sortable).collect::<Result<Vec<_>>>()?;
         let before = self.count_where(depth, (name == "dense_rank").then(|| row(keys)), Some(counted))?;
         let value = self.relative_rank(name, before, depth, filter)?;
 
@@ -50,8 +54,9 @@ impl Binder<'_> {
     fn sorts_before(&mut self, name: &str, call: &Call, keys: &[Expr], direct: &[Expr]) -> Result<Expr> {
         let mut arms = Vec::new();
         for ((key, value), order) in keys.iter().zip(direct).zip(&call.within_group) {
-            let order = sort_key(0, order);
             let (pair, _) = self.exprs.unify(vec![key.clone(), value.clone()], "WITHIN GROUP")?;
+            let pair = pair.into_iter().map(|side| self.exprs.in_family(side, order.family)).collect::<Result<Vec<_>>>()?;
+            let order = sort_key(0, order);
             let by = if order.descending { Comparison::Greater } else { Comparison::Less };
 
             let operands = self.exprs.comparable("=", pair[0].clone(), pair[1].clone())?;

@@ -1,7 +1,6 @@
 //! What comes last in a query: DISTINCT, ORDER BY, LIMIT. Outputs that none of these needs are computed for the rows that are left.
 
-use crate::expressions::collation::bytewise;
-use sql_catalog::definition::{self as def, Body, Key, NodeId, Tree};
+use sql_catalog::definition::{self as def, Body, Key, NodeId, SortFamily, Tree};
 use sql_error::code;
 use sql_types::{Datum, PgType, Type};
 
@@ -24,8 +23,8 @@ pub(super) struct Computed(Vec<(ColumnId, Expr)>);
 pub(super) struct Ordering {
     /// The keys have no columns yet.
     keys: Vec<(Expr, SortKey)>,
-    /// The positions of the keys that compare bytes.
-    bytewise: Vec<usize>,
+    /// The keys that do not have their type's default order, by position.
+    families: Vec<(usize, SortFamily)>,
     is_distinct: bool,
     distinct_on: Vec<Expr>,
     /// For each of the keys and then of those, the output that it is, if any.
@@ -113,20 +112,23 @@ impl Binder<'_> {
 
     pub(super) fn ordering(&mut self, tree: &Tree, query: &def::Query, outputs: &mut [Output]) -> Result<Ordering> {
         let mut places = Vec::new();
-        let mut lower = |key: Key| {
+        let mut lower = |key: Key, family: Option<SortFamily>| {
             let (key, place) = self.key_expr(tree, key, outputs)?;
             places.push(place.or_else(|| outputs.iter().position(|output| is_same_key(&output.expr, &key))));
-            check_comparable(&key.ty, "ordering").map(|()| self.guard_xmin_order(key))
+            if family.is_none() {
+                check_comparable(&key.ty, "ordering")?;
+            }
+            Ok(self.guard_xmin_order(key))
         };
 
         let mut ordering = Ordering::default();
         for key in &query.order_by {
-            ordering.bytewise.extend(key.is_bytewise.then_some(ordering.keys.len()));
-            ordering.keys.push((lower(key.key)?, sort_key(0, key)));
+            ordering.families.extend(key.family.map(|family| (ordering.keys.len(), family)));
+            ordering.keys.push((lower(key.key, key.family)?, sort_key(0, key)));
         }
         if let Body::Select(select) = &query.body {
             ordering.is_distinct = select.is_distinct;
-            ordering.distinct_on = select.distinct_on.iter().copied().map(lower).collect::<Result<_>>()?;
+            ordering.distinct_on = select.distinct_on.iter().map(|key| lower(*key, None)).collect::<Result<_>>()?;
         }
         Ok(Ordering { places, ..ordering })
     }
@@ -150,10 +152,10 @@ impl Binder<'_> {
 
     /// Replaces the keys that need it by sort keys. An output that DISTINCT compares, or that must not be computed a second
     /// time for its key, is paired with that key. Returns the positions and former types of those outputs.
-    fn collate_ordering(&self, ordering: &mut Ordering, outputs: &mut [Output]) -> Result<Vec<(usize, Type)>> {
-        for place in &ordering.bytewise {
-            let (value, key) = &mut ordering.keys[*place];
-            let written = std::mem::replace(value, bytewise(value.clone(), key.descending)?);
+    fn collate_ordering(&mut self, ordering: &mut Ordering, outputs: &mut [Output]) -> Result<Vec<(usize, Type)>> {
+        for (place, family) in &ordering.families {
+            let (value, _) = &mut ordering.keys[*place];
+            let written = std::mem::replace(value, self.exprs.in_family(value.clone(), Some(*family))?);
             ordering
                 .distinct_on
                 .iter_mut()

@@ -133,7 +133,13 @@ impl<'a> ExprBuilder<'a> {
         }
 
         let mut args = self.coerce_all(args, &function.argument_types())?;
-        let mut order = Vec::from_iter(call.within_group.first().map(|key| sort_key(0, key)));
+        let mut order = Vec::new();
+        if let Some(key) = call.within_group.first() {
+            if key.family.is_some() {
+                args.push(self.in_family(args[0].clone(), key.family)?);
+            }
+            order.push(sort_key(args.len() - 1, key));
+        }
         for (key, expr) in call.order_by.iter().zip(keys) {
             let expr = self.resolve_unknown(expr)?;
             check_comparable(&expr.ty, "ordering")?;

@@ -4,7 +4,7 @@
 //! effect when an operation is bound, here or in `sort_keys`, so plans need not look at types for it.
 
 use sql_catalog::string_order::indeterminate;
-use sql_error::{SqlError, code};
+use sql_error::SqlError;
 use sql_functions::{Letters, Resolved};
 use sql_types::{Collation, Datum, PgType, Type};
 
@@ -83,14 +83,3 @@ impl ExprBuilder<'_> {
     }
 }
 
-/// A sort key under `USING ~<~` or `USING ~>~`, which compare bytes whatever the collation.
-pub(crate) fn bytewise(mut key: Expr, is_descending: bool) -> Result<Expr> {
-    let (operator, ty) = (if is_descending { "~>~" } else { "~<~" }, key.ty.declared());
-    match key.ty.base {
-        PgType::Text | PgType::Varchar | PgType::Bpchar | PgType::Name | PgType::Unknown => {}
-        PgType::Citext => return Err(SqlError::unsupported(format!("ORDER BY … USING {operator} on {ty}"))),
-        _ => return fail(code::UNDEFINED_FUNCTION, format!("operator does not exist: {ty} {operator} {ty}")),
-    }
-    key.ty.collation = Collation::C;
-    Ok(key)
-}

@@ -12,6 +12,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::definition::SortFamily;
 use sql_catalog::string_order::OrderRules;
 use sql_error::{SqlError, code};
 use sql_functions::{AggregateFunction, COLLATED, Resolved, SORT_KEY, StringOrder, UNCOLLATED, resolve};
@@ -33,6 +34,21 @@ impl ExprBuilder<'_> {
     /// The expression to order a value by.
     pub(crate) fn sortable(&self, value: Expr) -> Result<Expr> {
         self.keyed(value, Compared::Order)
+    }
+
+    /// The value whose default order is that of `value` in this operator family.
+    pub(crate) fn in_family(&mut self, value: Expr, family: Option<SortFamily>) -> Result<Expr> {
+        let mut text = match family {
+            None => return Ok(value),
+            Some(SortFamily::Image) => return self.call(sql_functions::RECORD_IMAGE, vec![value]),
+            Some(SortFamily::Pattern) if value.ty.base == PgType::Citext => {
+                let text = self.coerce(value, PgType::Text)?;
+                self.call("lower", vec![text])?
+            }
+            Some(SortFamily::Pattern) => value,
+        };
+        text.ty.collation = Collation::C;
+        Ok(text)
     }
 
     /// A value's sort key, or the value if it needs none.

@@ -1,7 +1,7 @@
 //! Calls of functions, and the syntax that stands for calls.
 
 use crate::names::MERGE_ACTION;
-use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, SortKey, SubqueryKind, WindowId};
+use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, SubqueryKind, WindowId};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType, Type};
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, TrimWhereField};
@@ -219,6 +219,8 @@ impl<'a> Resolver<'a> {
                     call.within_group.iter().flat_map(|key| [key.is_descending, key.nulls_first]).map(Expr::boolean),
                 );
 
+                let operators = call.within_group.iter().filter_map(|key| Some(key.family?.operator(false)));
+                inputs.extend(operators.map(string));
                 let is_rank = matches!(self.exprs.callee_name(&call)?, "rank" | "dense_rank");
                 self.computed_column_of(
                     Computed::Other(inputs),
@@ -261,15 +263,6 @@ impl<'a> Resolver<'a> {
             });
         }
         Ok(values)
-    }
-
-    /// The keys of an ORDER BY that cannot name result columns, and their values.
-    pub(super) fn sort_values(&mut self, keys: &'a [ast::OrderByExpr]) -> Result<(Vec<SortKey<NodeId>>, Vec<Expr>)> {
-        let resolve = |key: &'a ast::OrderByExpr| {
-            let Value { node, expr } = self.expression(&key.expr)?;
-            Ok((ordered(node, key), expr))
-        };
-        keys.iter().map(resolve).collect()
     }
 
     /// `ROW(…)`.
@@ -315,13 +308,6 @@ impl<'a> Resolver<'a> {
         };
         self.built_in(name, CallSyntax::Standard, args)
     }
-}
-
-/// A key with the direction that is written after it.
-pub(super) fn ordered<T>(key: T, syntax: &ast::OrderByExpr) -> SortKey<T> {
-    let is_descending = syntax.options.asc == Some(false);
-    let nulls_first = syntax.options.nulls_first.unwrap_or(is_descending);
-    SortKey { key, is_descending, nulls_first, is_bytewise: syntax.with_fill == Some(sql_parser::BYTEWISE) }
 }
 
 /// The name and arguments of a call that has no further clauses.

@@ -6,7 +6,6 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, PgType};
 use sqlparser::ast::{self, Expr as Ast, SetExpr};
 
-use super::call::ordered;
 use super::literal::signed_number;
 use super::scope::{Item, Origin};
 use super::{Resolver, Rows};
@@ -168,7 +167,16 @@ impl<'a> Resolver<'a> {
             Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), interpolate: None }) => keys,
             Some(other) => return Err(SqlError::unsupported(other)),
         };
-        keys.iter().map(|key| Ok(ordered(self.key(&key.expr, outputs, "ORDER BY")?, key))).collect()
+
+        let resolve = |syntax: &'a ast::OrderByExpr| {
+            let key = self.key(sql_parser::sort_key_parts(syntax).0, outputs, "ORDER BY")?;
+            let ty = match key {
+                Key::Output(index) => outputs[index].expr.ty.clone(),
+                Key::Expression(node) => self.tree[node].ty.clone(),
+            };
+            self.ordered(key, &ty, syntax)
+        };
+        keys.iter().map(resolve).collect()
     }
 
     /// A key of ORDER BY, GROUP BY or DISTINCT ON: a result column by its name or number, or else an expression.

@@ -309,9 +309,20 @@ pub struct SortKey<T> {
     /// NULLs come first, explicitly or by default.
     #[serde(rename = "nulls_first", default, skip_serializing_if = "std::ops::Not::not")]
     pub nulls_first: bool,
-    /// `USING ~<~` or `USING ~>~`. Needs cluster version 6.
-    #[serde(rename = "is_bytewise", default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_bytewise: bool,
+    /// The family of the operator after `USING`, unless that is the type's default. Needs cluster version 6.
+    #[serde(rename = "family", default, skip_serializing_if = "Option::is_none")]
+    pub family: Option<SortFamily>,
+}
+
+/// A btree operator family that is no type's default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SortFamily {
+    /// Strings by their bytes.
+    #[serde(rename = "pattern")]
+    Pattern,
+    /// Rows by the binary form of their fields.
+    #[serde(rename = "image")]
+    Image,
 }
 
 /// A window, including the clauses that it inherits from another.
@@ -388,6 +399,18 @@ pub enum FrameExclusion {
     /// `TIES`.
     #[serde(rename = "ties")]
     Ties,
+}
+
+impl SortFamily {
+    /// Its operator that sorts in this direction.
+    pub fn operator(self, is_descending: bool) -> &'static str {
+        match (self, is_descending) {
+            (SortFamily::Pattern, false) => "~<~",
+            (SortFamily::Pattern, true) => "~>~",
+            (SortFamily::Image, false) => "*<",
+            (SortFamily::Image, true) => "*>",
+        }
+    }
 }
 
 impl Frame {

@@ -28,7 +28,8 @@ impl Tree {
             || self.nodes.iter().any(|node| matches!(node.kind, NodeKind::SqlJson(_)))
             || self.queries.iter().any(|query| is_new_query(&query.body) || query.with.iter().any(is_merge_item))
             || !self.derivations.is_empty()
-            || self.has_bytewise_key()
+            || self.has_sort_family()
+            || self.nodes.iter().any(compares_images)
             || self.nodes.iter().any(|node| self.is_new_literal(node))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
@@ -44,13 +45,13 @@ impl Tree {
         })
     }
 
-    fn has_bytewise_key(&self) -> bool {
+    fn has_sort_family(&self) -> bool {
         let of_calls =
             self.nodes.iter().filter_map(|node| if let NodeKind::Call(call) = &node.kind { Some(call) } else { None });
         let of_calls = of_calls.flat_map(|call| call.order_by.iter().chain(&call.within_group));
 
-        of_calls.chain(self.windows.iter().flat_map(|window| &window.order_by)).any(|key| key.is_bytewise)
-            || self.queries.iter().flat_map(|query| &query.order_by).any(|key| key.is_bytewise)
+        of_calls.chain(self.windows.iter().flat_map(|window| &window.order_by)).any(|key| key.family.is_some())
+            || self.queries.iter().flat_map(|query| &query.order_by).any(|key| key.family.is_some())
     }
 
     fn is_new_literal(&self, node: &Node) -> bool {
@@ -105,6 +106,13 @@ impl Tree {
         }
         true
     }
+}
+
+fn compares_images(node: &Node) -> bool {
+    let (NodeKind::Operator { symbol, .. } | NodeKind::Any(symbol) | NodeKind::All(symbol)) = &node.kind else {
+        return false;
+    };
+    matches!(symbol.as_str(), "*=" | "*<>" | "*<" | "*<=" | "*>" | "*>=")
 }
 
 fn is_new_constant(constant: &Constant, ty: PgType) -> bool {

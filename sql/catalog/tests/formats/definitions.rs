@@ -48,7 +48,7 @@ fn an_unknown_format_is_rejected() {
 }
 
 fn sort_key<T>(key: T) -> SortKey<T> {
-    SortKey { key, is_descending: true, nulls_first: true, is_bytewise: false }
+    SortKey { key, is_descending: true, nulls_first: true, family: None }
 }
 
 fn values(golden: &mut Golden) {
@@ -311,7 +311,8 @@ fn write(golden: &mut Golden) -> Write {
     golden.json_variants(variants! { WriteAction: Insert(insertion), Update(assignments), Delete, Merge(vec![when]) });
 
     let returning = Some(vec![("id".into(), NODE)]);
-    golden.json("SortKey, with USING", SortKey { is_bytewise: true, ..sort_key(NODE) });
+    golden.json_variants(variants! { SortFamily: Pattern, Image });
+    golden.json("SortKey, with USING", SortKey { family: Some(SortFamily::Pattern), ..sort_key(NODE) });
     let (from, filter, action) = (vec![RANGE], Some(NODE), WriteAction::Delete);
     let write = Write { target: RANGE, from, filter, cursor: None, action, returning, old: None, new: None };
     let cursor = Some("c".into());

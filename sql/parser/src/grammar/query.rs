@@ -5,12 +5,12 @@
 //!   term: SELECT … | VALUES … | TABLE t | (query)
 //! ```
 
-use crate::annotations::BYTEWISE;
+use crate::annotations::SORT_USING;
 use sql_context::names::is_bare_label;
 use sql_error::{SqlError, code};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
+    AccessExpr, BinaryOperator, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
     NamedWindowDefinition, NamedWindowExpr, NonBlock, ObjectName, Offset, OffsetRows, OrderBy, OrderByExpr,
     OrderByKind, OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind,
     SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values, WildcardAdditionalOptions, With,
@@ -279,20 +279,14 @@ impl Grammar<'_, '_> {
     /// `expression [ASC | DESC | USING operator] [NULLS {FIRST | LAST}]`.
     pub(super) fn sort_key(&mut self) -> Result<OrderByExpr> {
         let expr = self.expression()?;
-        let operator = self.behind("using", Self::operator_name)?.and_then(|mut name| name.pop());
-        let asc = match operator.as_deref() {
-            Some("<" | "~<~") => Some(true),
-            Some(">" | "~>~") => Some(false),
-            Some(other @ ("=" | "<>" | "<=" | ">=" | "~<=~" | "~>=~")) => {
-                let message = format!("operator {other} is not a valid ordering operator");
-                return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message)
-                    .hint("Ordering operators must be \"<\" or \">\" members of btree operator families."));
-            }
-            Some(other) => return Err(SqlError::unsupported(format!("ORDER BY … USING {other}"))),
-            None => self.parser.parse_asc_desc(),
+        let Some(operator) = self.behind("using", Self::operator_name)? else {
+            let asc = self.parser.parse_asc_desc();
+            return Ok(self.with_nulls(expr, asc));
         };
-        let with_fill = operator.filter(|name| name.starts_with('~')).map(|_| BYTEWISE);
-        Ok(OrderByExpr { with_fill, ..self.with_nulls(expr, asc) })
+
+        let right = Box::new(Expr::CompoundIdentifier(operator.into_iter().map(Ident::new).collect()));
+        let op = BinaryOperator::Custom(SORT_USING.to_owned());
+        Ok(self.with_nulls(Expr::BinaryOp { left: Box::new(expr), op, right }, None))
     }
 
     /// A key of an order, with the `[NULLS {FIRST | LAST}]` that comes next.

@@ -64,13 +64,12 @@ pub(super) fn key(scope: Scope<'_>, id: NodeId) -> String {
 }
 
 pub(super) fn sort_keys<T: Copy>(keys: &[SortKey<T>], print: impl Fn(T) -> String) -> String {
-    comma_separated(keys.iter().map(|sort| match sort.is_bytewise {
-        true => {
-            let (operator, nulls) =
-                (if sort.is_descending { "~>~" } else { "~<~" }, if sort.nulls_first { "FIRST" } else { "LAST" });
-            format!("{} USING {operator} NULLS {nulls}", print(sort.key))
+    comma_separated(keys.iter().map(|sort| match sort.family {
+        Some(family) => {
+            let nulls = if sort.nulls_first { "FIRST" } else { "LAST" };
+            format!("{} USING {} NULLS {nulls}", print(sort.key), family.operator(sort.is_descending))
         }
-        false => print(sort.key) + sort_order(sort.is_descending, sort.nulls_first),
+        None => print(sort.key) + sort_order(sort.is_descending, sort.nulls_first),
     }))
 }
 
