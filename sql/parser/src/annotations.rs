@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlparser::ast::{BinaryOperator, Expr, Ident, OrderByExpr, Select};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, ObjectName, OrderByExpr, Select};
 use sqlparser::tokenizer::Location;
 
 /// The custom operator of `x BETWEEN SYMMETRIC a AND b`. Its right operand is `a AND b`.
@@ -40,6 +40,10 @@ pub struct Annotations {
     pub(crate) key_locks: BTreeSet<(Location, usize)>,
     /// By the name of the WITH query.
     pub(crate) traversals: BTreeMap<Location, Traversal>,
+    /// The queries with GROUP BY DISTINCT, by the word SELECT.
+    pub(crate) distinct_groupings: BTreeSet<Location>,
+    /// The alias after `USING (…)`, by the first name in that list.
+    pub(crate) using_aliases: BTreeMap<Location, Ident>,
     /// The names that were too long, whole.
     pub truncated_names: Vec<String>,
 }
@@ -92,6 +96,8 @@ impl Annotations {
         exclusions: BTreeMap::new(),
         key_locks: BTreeSet::new(),
         traversals: BTreeMap::new(),
+        distinct_groupings: BTreeSet::new(),
+        using_aliases: BTreeMap::new(),
         truncated_names: Vec::new(),
     };
 
@@ -103,6 +109,16 @@ impl Annotations {
     /// Whether this one of a query's locking clauses is the weaker of its kind: FOR KEY SHARE, or FOR NO KEY UPDATE.
     pub fn is_key_lock(&self, select: &Select, place: usize) -> bool {
         self.key_locks.contains(&(select.select_token.0.span.start, place))
+    }
+
+    /// Whether a query says GROUP BY DISTINCT.
+    pub fn has_distinct_sets(&self, select: &Select) -> bool {
+        self.distinct_groupings.contains(&select.select_token.0.span.start)
+    }
+
+    /// The alias after a join's USING list.
+    pub fn using_alias(&self, columns: &[ObjectName]) -> Option<&Ident> {
+        self.using_aliases.get(&columns.first()?.0.first()?.as_ident()?.span.start)
     }
 
     /// What the frame excludes that stands behind this name: of a function with `OVER (…)`, or of a window where it is defined.

@@ -1,5 +1,7 @@
 //! GROUP BY: its keys and sets, and the rule that what stands above it uses nothing else of the rows.
 
+use std::collections::BTreeSet;
+
 use sql_catalog::definition::{self as def, Key, Tree};
 use sql_error::stack::level;
 use sql_error::{SqlError, code};
@@ -40,18 +42,23 @@ impl Binder<'_> {
     pub(super) fn group_by(
         &mut self,
         tree: &Tree,
-        elements: &[def::Grouping],
+        select: &def::Select,
         outputs: &mut [Output],
     ) -> Result<Grouping> {
-        let is_written = !elements.is_empty();
+        let is_written = !select.group_by.is_empty();
         let written = outputs.iter().filter(|_| is_written).map(|output| (output.expr.clone(), None)).collect();
         let mut grouping = Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written, outputs: written };
-        for element in elements {
+        for element in &select.group_by {
             let sets = self
                 .in_clause(Clause::Sets("GROUP BY"), |binder| binder.sets_of(tree, element, outputs, &mut grouping))?;
             check_set_count(sets.len() * grouping.sets.len())?;
             grouping.sets =
                 grouping.sets.iter().flat_map(|before| sets.iter().map(|set| [&before[..], set].concat())).collect();
+        }
+
+        if select.has_distinct_sets {
+            let mut seen = BTreeSet::new();
+            grouping.sets.retain(|set| seen.insert(BTreeSet::from_iter(set.iter().copied())));
         }
         Ok(grouping)
     }

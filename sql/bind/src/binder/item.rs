@@ -68,6 +68,11 @@ impl Binder<'_> {
     pub(super) fn reference(&mut self, tree: &Tree, kind: &NodeKind) -> Result<Expr> {
         let value = match kind {
             NodeKind::Column(column) => self.range_column(tree, *column).cloned(),
+            // The alias after USING has only the merged columns.
+            NodeKind::WholeRow(range) if let RangeKind::Join(join) = &tree[*range].kind => {
+                let row = |item: &Item| self.if_present(item, Output::row(item.columns[..join.using.len()].to_vec()));
+                self.range_item(tree, *range).map(row)
+            }
             NodeKind::WholeRow(range) => self.range_item(tree, *range).map(|item| self.whole_row(item)),
             NodeKind::SystemColumn(range, name) if name == "xmax" => {
                 let value = self.xmax()?;

@@ -35,7 +35,7 @@ impl Binder<'_> {
         self.exprs.inlines = inlines_in_groups;
         let mut having = self.conditions(tree, select.having, Clause::Grouped("HAVING"))?;
         let mut ordering = self.ordering(tree, around, &mut outputs)?;
-        let mut grouping = self.group_by(tree, &select.group_by, &mut outputs)?;
+        let mut grouping = self.group_by(tree, select, &mut outputs)?;
         self.exprs.inlines = inlines;
         ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;

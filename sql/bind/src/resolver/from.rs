@@ -10,6 +10,7 @@ use sqlparser::ast::{self, JoinConstraint, TableFactor};
 
 use super::Resolver;
 use super::scope::{Column, Item, Origin, column_aliases, only, visible};
+use super::subquery::Annotated;
 use crate::errors::{Result, fail, refuse_any};
 use crate::names::{name_parts, normalize};
 use crate::tree::ColumnId;
@@ -42,15 +43,19 @@ impl<'a> Resolver<'a> {
         let mut join =
             Join { kind, left, right: level(|| self.factor(&syntax.relation))?, on: None, using: Vec::new() };
 
-        let mut columns = Vec::new();
+        let annotations = self.input.annotations;
+        let alias = if let JoinConstraint::Using(names) = constraint { annotations.using_alias(names) } else { None };
+        self.annotated.push(Annotated::UsingAlias(alias));
+
+        let (alias, mut columns) = (alias.map(normalize), Vec::new());
         match constraint {
             JoinConstraint::None => {}
             JoinConstraint::On(on) => join.on = self.without_items(start, |resolver| resolver.condition(Some(on)))?,
             JoinConstraint::Using(_) | JoinConstraint::Natural => {
-                columns = self.merge(&mut join, [start, middle], constraint)?
+                columns = self.merge(&mut join, [start, middle], constraint, alias.clone())?
             }
         }
-        Ok(self.add_range(Range { columns, ..RangeKind::Join(join).into() }))
+        Ok(self.add_range(Range { alias, columns, ..RangeKind::Join(join).into() }))
     }
 
     /// USING or NATURAL: each pair of columns becomes one column of the next range entry. Returns their names.
@@ -59,6 +64,7 @@ impl<'a> Resolver<'a> {
         join: &mut Join,
         [start, middle]: [usize; 2],
         constraint: &JoinConstraint,
+        alias: Option<String>,
     ) -> Result<Vec<String>> {
         let items = &mut self.scope().items;
         let [left, right] =
@@ -86,6 +92,11 @@ impl<'a> Resolver<'a> {
                 origin: Origin::Range(ColumnRef { range, column }),
                 stand_in,
             });
+        }
+
+        if let Some(alias) = alias {
+            let (name, columns) = (Some(alias.into()), columns.clone());
+            self.add_item(Item { name, range: Some(range), columns, is_merged: true, ..Item::default() })?;
         }
 
         let is_merged = |column: &Column<'_>| pairs.iter().flatten().any(|input| input.origin == column.origin);
@@ -149,7 +160,9 @@ impl<'a> Resolver<'a> {
             }
             TableFactor::NestedJoin { table_with_joins, alias: None } => return self.joined(table_with_joins),
             TableFactor::NestedJoin { table_with_joins, alias } => {
+                let outer_start = std::mem::replace(&mut self.scope().namespace_start, start);
                 let join = self.joined(table_with_joins)?;
+                self.scope().namespace_start = outer_start;
                 (self.aliased_join(join, start), alias)
             }
             other => return Err(SqlError::unsupported(format!("{other} in FROM"))),

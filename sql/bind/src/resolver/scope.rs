@@ -29,6 +29,8 @@ pub(crate) enum Owner {
 #[derive(Default)]
 pub(super) struct Scope<'a> {
     pub items: Vec<Item<'a>>,
+    /// Where the items of the current aliased join begin. They may have the names of earlier ones.
+    pub namespace_start: usize,
     pub windows: Vec<NamedWindow<'a>>,
     pub is_in_window: bool,
     /// `None` within FROM, where equal text may refer to different columns.
@@ -117,8 +119,9 @@ impl<'a> Resolver<'a> {
     }
 
     pub(super) fn add_item(&mut self, item: Item<'a>) -> Result<()> {
+        let start = self.scope().namespace_start;
         if let Some(name) = &item.name
-            && self.scope().items.iter().any(|known| known.conflicts_with(&item))
+            && self.scope().items.iter().skip(start).any(|known| known.conflicts_with(&item))
         {
             return fail(code::DUPLICATE_ALIAS, format!("table name \"{name}\" specified more than once"));
         }

@@ -50,6 +50,8 @@ impl<'a> Resolver<'a> {
             outputs = self.exprs.resolve_outputs(outputs)?;
         }
 
+        select.has_distinct_sets = self.input.annotations.has_distinct_sets(syntax);
+        self.annotated.push(Annotated::DistinctSets(select.has_distinct_sets));
         select.group_by = match &syntax.group_by {
             ast::GroupByExpr::Expressions(elements, modifiers) if modifiers.is_empty() => {
                 elements.iter().map(|element| self.grouping(element, &mut outputs)).collect::<Result<_>>()?

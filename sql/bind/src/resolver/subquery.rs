@@ -28,6 +28,8 @@ pub(super) struct KnownSubquery<'a> {
 pub(super) enum Annotated<'a> {
     Exclusion(FrameExclusion),
     KeyLock(bool),
+    DistinctSets(bool),
+    UsingAlias(Option<&'a ast::Ident>),
     Traversal(Option<&'a Traversal>),
 }
 

@@ -102,6 +102,9 @@ pub struct Select {
     /// `GROUP BY`.
     #[serde(rename = "group_by", default, skip_serializing_if = "Vec::is_empty")]
     pub group_by: Vec<Grouping>,
+    /// `GROUP BY DISTINCT`. Needs cluster version 6.
+    #[serde(rename = "has_distinct_sets", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_distinct_sets: bool,
     /// `HAVING`.
     #[serde(rename = "having", default, skip_serializing_if = "Option::is_none")]
     pub having: Option<NodeId>,

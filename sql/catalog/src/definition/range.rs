@@ -12,7 +12,7 @@ pub struct Range {
     /// The source of its rows.
     #[serde(rename = "kind")]
     pub kind: RangeKind,
-    /// Its alias, as written.
+    /// Its alias, as written. That of a join follows `USING`, and needs cluster version 6.
     #[serde(rename = "alias", default, skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
     /// The column names before aliasing. Empty for a user's relation, whose names are in the catalog. A join lists only

@@ -21,6 +21,7 @@ impl Tree {
                     || (is_merge(write) && write.returning.is_some())
                     || self.is_new_action(&write.action)
             }
+            Body::Select(select) => select.has_distinct_sets,
             _ => false,
         };
 
@@ -85,6 +86,7 @@ impl Tree {
         match &range.kind {
             RangeKind::Relation { sample: Some(sample), .. } => !self.is_made_of_constants(sample.percentage),
             RangeKind::Sequence(_) => true,
+            RangeKind::Join(_) => range.alias.is_some(),
             // A built-in function with a column definition list within ROWS FROM.
             RangeKind::Functions { calls, outputs, .. } => outputs.iter().any(|output| {
                 let call = &self[calls[output.call]].kind;

@@ -225,9 +225,11 @@ fn select(golden: &mut Golden) -> Select {
         from: vec![RANGE],
         filter: Some(NODE),
         group_by: vec![Grouping::Keys(vec![KEY])],
+        has_distinct_sets: false,
         having: Some(NODE),
         windows: vec![WINDOW],
     };
+    golden.json("Select.has_distinct_sets", Select { has_distinct_sets: true, ..Select::default() });
     golden.json("Select", select)
 }
 

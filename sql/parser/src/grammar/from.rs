@@ -70,9 +70,13 @@ impl Grammar<'_, '_> {
             return Ok(join(right, operator(JoinConstraint::On(condition))));
         }
         self.expect("using")?;
-        let columns = self.tuple(|grammar| Ok(vec![grammar.name()?].into()))?;
+        let columns = self.tuple(Self::name)?;
         self.as_of()?;
-        self.refuse("as", "JOIN … USING (…) AS")?;
+        if let Some(alias) = self.behind("as", Self::name)? {
+            self.dialect.annotations.borrow_mut().using_aliases.insert(columns[0].span.start, alias);
+        }
+
+        let columns = columns.into_iter().map(|name| vec![name].into()).collect();
         Ok(join(right, operator(JoinConstraint::Using(columns))))
     }
 

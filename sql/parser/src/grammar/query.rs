@@ -204,8 +204,9 @@ impl Grammar<'_, '_> {
         select.selection = self.behind("where", Self::expression)?;
         if self.take("group") {
             self.expect("by")?;
-            self.refuse("distinct", "GROUP BY DISTINCT")?;
-            self.take("all");
+            if self.choose([("all", false), ("distinct", true)]) == Some(true) {
+                self.dialect.annotations.borrow_mut().distinct_groupings.insert(select.select_token.0.span.start);
+            }
             select.group_by = GroupByExpr::Expressions(self.list(Self::grouping_element)?, Vec::new());
         }
         select.having = self.behind("having", Self::expression)?;

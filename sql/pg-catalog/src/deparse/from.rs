@@ -109,6 +109,9 @@ fn join(scope: Scope<'_>, id: RangeId, join: &Join) -> String {
     if !join.using.is_empty() {
         let columns = comma_separated(entry.columns.iter().map(|column| quote_identifier(&column.name)));
         condition = format!(" USING ({columns})");
+        if scope.tree[id].alias.is_some() {
+            condition += &format!(" AS {}", quote_identifier(&entry.name));
+        }
     } else if let Some(on) = join.on {
         condition = format!(" ON {}", scope.group(uncast(scope.indented(QUERY_INDENT), on)));
     }

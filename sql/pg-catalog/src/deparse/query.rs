@@ -112,7 +112,8 @@ fn select(scope: Scope<'_>, select: &Select, columns: ColumnNames<'_>) -> String
     }
     if !select.group_by.is_empty() {
         let elements = select.group_by.iter().map(|element| grouping(element, false, &key));
-        text += &format!("{}GROUP BY {}", scope.line(2), comma_separated(elements));
+        let distinct = when(select.has_distinct_sets, "DISTINCT ");
+        text += &format!("{}GROUP BY {distinct}{}", scope.line(2), comma_separated(elements));
     }
     if let Some(having) = select.having {
         text += &format!("{}HAVING {}", scope.line(1), uncast(inner, having));
