@@ -55,7 +55,9 @@ fn test(rows: &[Datum], holds: fn(Ordering) -> bool) -> Result<Datum, SqlError> 
 }
 
 fn fields(row: &Datum) -> Result<impl ExactSizeIterator<Item = (&Field, &Datum)>, SqlError> {
-    let Datum::Record(record) = row else { return Err(SqlError::internal("an image is asked of a value that is no row")) };
+    let Datum::Record(record) = row else {
+        return Err(SqlError::internal("an image is asked of a value that is no row"));
+    };
     Ok(record.fields.iter().zip(&record.values))
 }
 

@@ -70,7 +70,9 @@ mod visit;
 pub use access_statement::{
     AccessStatement, GrantClauses, GrantObjects, MembershipOptions, NamedPrivilege, PolicyClauses, RoleOption,
 };
-pub use annotations::{Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal, sort_key_parts};
+pub use annotations::{
+    Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal, sort_key_parts,
+};
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
 pub use call_sites::{CallSite, call_sites};
 pub use connection_statement::{ConnectionAction, ConnectionStatement};

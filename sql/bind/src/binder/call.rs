@@ -76,7 +76,14 @@ impl Binder<'_> {
         }
 
         let called_routines = self.exprs.calls_routines;
-        let value = self.exprs.function_call(call, &node.ty, args)?;
+        let row = if let [only] = &args[..] { only.ty.base.is_row().then(|| only.clone()) } else { None };
+        let value = match (self.exprs.function_call(call, &node.ty, args), &call.callee, row) {
+            // Without types, the resolver cannot tell that `name(row)` selects a field.
+            (Err(error), Callee::BuiltIn(name), Some(row)) if error.code == code::UNDEFINED_FUNCTION => {
+                self.exprs.field(row, &def::FieldRef::Anonymous(0, name.clone())).or(Err(error))?
+            }
+            (value, ..) => value?,
+        };
         let Op::Routine(callee) = &value.op else { return Ok(value) };
         let Some(body) = self.inlined_subquery(callee, &value.args) else { return Ok(value) };
 

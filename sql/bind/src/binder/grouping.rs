@@ -39,12 +39,7 @@ impl Scope {
 }
 
 impl Binder<'_> {
-    pub(super) fn group_by(
-        &mut self,
-        tree: &Tree,
-        select: &def::Select,
-        outputs: &mut [Output],
-    ) -> Result<Grouping> {
+    pub(super) fn group_by(&mut self, tree: &Tree, select: &def::Select, outputs: &mut [Output]) -> Result<Grouping> {
         let is_written = !select.group_by.is_empty();
         let written = outputs.iter().filter(|_| is_written).map(|output| (output.expr.clone(), None)).collect();
         let mut grouping = Grouping { keys: Computed::default(), sets: vec![Vec::new()], is_written, outputs: written };

@@ -55,7 +55,8 @@ impl Binder<'_> {
         let mut arms = Vec::new();
         for ((key, value), order) in keys.iter().zip(direct).zip(&call.within_group) {
             let (pair, _) = self.exprs.unify(vec![key.clone(), value.clone()], "WITHIN GROUP")?;
-            let pair = pair.into_iter().map(|side| self.exprs.in_family(side, order.family)).collect::<Result<Vec<_>>>()?;
+            let pair =
+                pair.into_iter().map(|side| self.exprs.in_family(side, order.family)).collect::<Result<Vec<_>>>()?;
             let order = sort_key(0, order);
             let by = if order.descending { Comparison::Greater } else { Comparison::Less };
 

@@ -99,7 +99,8 @@ impl ExprBuilder<'_> {
         let mut types = Vec::from_iter(values.iter().map(|value| value.ty.base).filter(|ty| *ty != PgType::Unknown));
         types.dedup();
 
-        let derivation = |ty: PgType, base: PgType| Some(Derivation { table: ty.relation()?, ancestor: base.relation()? });
+        let derivation =
+            |ty: PgType, base: PgType| Some(Derivation { table: ty.relation()?, ancestor: base.relation()? });
         let derives = |ty: PgType, base: PgType| {
             ty == base
                 || self.context.catalog.is_derived_row_type(ty, base)

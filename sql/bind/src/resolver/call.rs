@@ -96,8 +96,18 @@ impl<'a> Resolver<'a> {
                 self.json_operation(construct, values)
             }
             _ => {
-                let target = self.choose_callee(&syntax.name, &mut call, &values, syntax.over.is_some())?;
-                self.chosen_call(window, call, target, values, operands)
+                let row = values.first().filter(|_| is_like_field(syntax)).cloned();
+                let first_node = self.tree.nodes.len();
+                let target = self.choose_callee(&syntax.name, &mut call, &values, syntax.over.is_some());
+                let value = target.and_then(|target| self.chosen_call(window, call, target, values, operands));
+
+                match (value, row) {
+                    (Err(error), Some(row)) if error.code == code::UNDEFINED_FUNCTION && self.infers_types => {
+                        self.tree.nodes.truncate(first_node);
+                        self.field(&row, &function_name(&syntax.name)?).or(Err(error))
+                    }
+                    (value, _) => value,
+                }
             }
         }
     }
@@ -315,6 +325,11 @@ pub(super) fn plain_arguments(call: &ast::Function) -> Option<(&ast::ObjectName,
     let ast::Function { args: FunctionArguments::List(list), filter: None, over: None, .. } = call else { return None };
     let is_plain = call.within_group.is_empty() && list.clauses.is_empty() && list.duplicate_treatment.is_none();
     is_plain.then_some((&call.name, &list.args[..]))
+}
+
+/// Whether a call is `name(value)`, which selects a field of the value if no function takes that.
+fn is_like_field(call: &ast::Function) -> bool {
+    matches!(plain_arguments(call), Some((name, [FunctionArg::Unnamed(_)])) if name.0.len() == 1)
 }
 
 pub(super) fn trim_function(side: Option<TrimWhereField>) -> &'static str {

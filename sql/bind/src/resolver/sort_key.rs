@@ -33,7 +33,12 @@ impl<'a> Resolver<'a> {
     }
 
     /// The family of an operator, unless that is the default, and whether it sorts in descending order.
-    fn ordering_operator(&mut self, qualifier: &[String], symbol: &str, ty: &Type) -> Result<(Option<SortFamily>, bool)> {
+    fn ordering_operator(
+        &mut self,
+        qualifier: &[String],
+        symbol: &str,
+        ty: &Type,
+    ) -> Result<(Option<SortFamily>, bool)> {
         self.require_types()?;
         let ty = if ty.base == PgType::Unknown { PgType::Text.into() } else { ty.clone() };
 

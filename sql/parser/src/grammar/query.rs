@@ -10,10 +10,11 @@ use sql_context::names::is_bare_label;
 use sql_error::{SqlError, code};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    AccessExpr, BinaryOperator, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause, LockClause, LockType,
-    NamedWindowDefinition, NamedWindowExpr, NonBlock, ObjectName, Offset, OffsetRows, OrderBy, OrderByExpr,
-    OrderByKind, OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind,
-    SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values, WildcardAdditionalOptions, With,
+    AccessExpr, BinaryOperator, Cte, CteAsMaterialized, Distinct, Expr, Fetch, GroupByExpr, Ident, LimitClause,
+    LockClause, LockType, NamedWindowDefinition, NamedWindowExpr, NonBlock, ObjectName, Offset, OffsetRows, OrderBy,
+    OrderByExpr, OrderByKind, OrderByOptions, Parens, Query, Select, SelectFlavor, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, TableWithJoins, Value, Values,
+    WildcardAdditionalOptions, With,
 };
 
 use super::from::{alias, table};

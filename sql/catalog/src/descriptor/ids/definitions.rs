@@ -3,8 +3,8 @@
 use sql_types::{Domain, Field, PgType, Type};
 
 use crate::definition::{
-    Call, Callee, Constant, Derivation, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind, StoredDefinition,
-    Tree,
+    Call, Callee, Constant, Derivation, FieldOwner, FieldRef, FunctionColumn, Node, NodeKind, Range, RangeKind,
+    StoredDefinition, Tree,
 };
 use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 use crate::{PartitionBound, RangeDatum};
