@@ -110,7 +110,7 @@ impl Grammar<'_, '_> {
         let is_unlogged = !has_scope && !is_temporary && self.take("unlogged");
         match self.peek() {
             _ if has_scope && !is_temporary => self.unexpected(),
-            "view" if !is_unlogged => self.create_view(or_replace, is_temporary),
+            "view" | "recursive" if !is_unlogged => self.create_view(or_replace, is_temporary),
             "function" | "procedure" if !is_temporary && !is_unlogged => self.create_routine(or_replace).map(routine),
             "trigger" | "constraint" if !is_temporary && !is_unlogged => self.create_trigger(or_replace).map(routine),
             "aggregate" if !is_temporary && !is_unlogged => self.create_aggregate(or_replace).map(routine),
@@ -187,7 +187,7 @@ impl Grammar<'_, '_> {
 
     /// 0A000 if PostgreSQL has the kind of object that comes next, else 42601.
     pub(super) fn absent_object(&mut self, verb: &str) -> Result<StatementKind> {
-        self.refuse_any(verb, &["recursive view", "user mapping"])?;
+        self.refuse_any(verb, &["user mapping"])?;
         while self.choose(["trusted", "procedural"].map(|word| (word, ()))).is_some() {}
         self.refuse_any(verb, &OBJECTS)?;
         self.unexpected()

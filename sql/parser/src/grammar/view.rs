@@ -1,25 +1,29 @@
 //! What is made of a query: views, materialized views, CREATE TABLE AS and SELECT INTO.
 
 use sql_error::SqlError;
-use sqlparser::ast::{Expr, Ident, ObjectType, Query, SelectInto, SetExpr, SqlOption};
+use sqlparser::ast::helpers::attached_token::AttachedToken;
+use sqlparser::ast::{Cte, Expr, Ident, ObjectType, Query, SelectInto, SetExpr, SqlOption, With};
 
+use super::from::alias;
+use super::query::select_from;
 use super::{Grammar, Result};
 use crate::dml::{Body, Dml, Preparable};
 use crate::statement::StatementKind;
 use crate::table_statement::{KeptQuery, NewRelation, TableStatement};
 
 impl Grammar<'_, '_> {
-    /// `VIEW name [(column, …)] AS query [WITH [CASCADED | LOCAL] CHECK OPTION]`.
+    /// `[RECURSIVE] VIEW name [(column, …)] AS query [WITH [CASCADED | LOCAL] CHECK OPTION]`.
     pub(super) fn create_view(&mut self, or_replace: bool, is_temporary: bool) -> Result<StatementKind> {
-        self.advance();
+        let is_recursive = self.take("recursive");
+        self.expect("view")?;
         if self.at("if not") {
             self.advance();
             return self.unexpected();
         }
         let mut new = self.new_relation(is_temporary)?;
-        new.columns = self.optional_tuple(Self::name)?;
+        new.columns = if is_recursive { self.tuple(Self::name)? } else { self.optional_tuple(Self::name)? };
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
-        let query = self.kept_query()?;
+        let query = if is_recursive { recursive_query(&new, self.nested(Self::kept_query)?) } else { self.kept_query()? };
         if self.take("with") {
             let reach = if self.take("local") { "local" } else { "cascaded" };
             _ = reach == "cascaded" && self.take(reach);
@@ -97,6 +101,18 @@ impl Grammar<'_, '_> {
         let unlogged = is_word && !temporary && self.take("unlogged");
         Ok(SelectInto { temporary, unlogged, table: self.take("table"), name: self.qualified_name()? })
     }
+}
+
+/// The query of a recursive view: `WITH RECURSIVE name (column, …) AS (query) SELECT column, … FROM name`.
+fn recursive_query(view: &NewRelation, KeptQuery { tree, text }: KeptQuery) -> KeptQuery {
+    let name = view.name.0.last().and_then(|part| part.as_ident()).expect("a relation has a name").clone();
+    let mut outer = select_from(vec![name.clone()].into(), false, &view.columns);
+    let alias = alias(false, name, view.columns.clone());
+    let text = format!("WITH RECURSIVE {alias} AS ({text}\n) {outer}");
+
+    let item = Cte { alias, query: tree, from: None, materialized: None, closing_paren_token: AttachedToken::empty() };
+    outer.with = Some(With { with_token: AttachedToken::empty(), recursive: true, cte_tables: vec![item] });
+    KeptQuery { tree: outer, text }
 }
 
 /// A statement that stands by itself. If its first SELECT has an INTO, it makes a table.
