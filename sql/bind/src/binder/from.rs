@@ -180,10 +180,7 @@ impl Binder<'_> {
             }
             RangeKind::Sequence(id) => self.sequence_row(*id)?,
             RangeKind::System { schema, name } => self.system_range(schema, name, &tree[id].columns)?,
-            RangeKind::Cte(name) => {
-                let (rel, columns) = self.read_named(name)?.ok_or_else(|| missing("WITH query"))?;
-                (rel, Item { name: Some(name.clone()), columns, ..Item::default() })
-            }
+            RangeKind::Cte(name) => self.read_named(name)?.ok_or_else(|| missing("WITH query"))?,
             RangeKind::Functions { .. } => self.function_range(tree, &tree[id])?,
             RangeKind::Subquery { query, .. } => {
                 let (query, lockable) = self.query_in_from(tree, *query, lock)?;

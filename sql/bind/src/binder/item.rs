@@ -27,7 +27,7 @@ pub(super) struct Item {
     pub columns: Vec<Output>,
     /// The names of `columns` before aliases, if its rows have a named type. Otherwise empty.
     pub field_names: Vec<String>,
-    /// Its hidden region columns, which are found only by name.
+    /// Its hidden region columns, or those of SEARCH and CYCLE in a recursive term. They are found only by name.
     pub hidden: Vec<Output>,
     /// `*` omits its columns, because a join has merged them.
     pub is_merged: bool,

@@ -8,6 +8,7 @@ use sql_error::{SqlError, code};
 use sql_types::{Field, PgType, Type};
 
 use super::Binder;
+use super::item::Item;
 use super::query::Query;
 use crate::errors::{Result, misplaced_recursion};
 use crate::expressions::collation::COLLATION_MISMATCH;
@@ -156,13 +157,14 @@ impl Binder<'_> {
     }
 
     /// Reads the WITH query or the transition table of this name, if there is one.
-    pub(super) fn read_named(&mut self, name: &str) -> Result<Option<(Rel, Vec<Output>)>> {
+    pub(super) fn read_named(&mut self, name: &str) -> Result<Option<(Rel, Item)>> {
+        let item_of = |columns| Item { name: Some(name.to_owned()), columns, ..Item::default() };
         let Some(place) = self.named.iter().rposition(|named| named.name == name) else {
-            return Ok(self.read_transition_table(name));
+            return Ok(self.read_transition_table(name).map(|(rel, columns)| (rel, item_of(columns))));
         };
         let (names, ids): (_, Vec<_>) =
             self.named[place].columns.clone().into_iter().map(|(name, ty)| (name, self.new_column(ty))).unzip();
-        let mut columns = self.named_columns(names, &ids);
+        let mut item = item_of(self.named_columns(names, &ids));
         let node = match &self.named[place].rows {
             Rows::Bound(cte) => Node::Cte(cte.clone(), ids),
             Rows::Unread(cte) => {
@@ -173,13 +175,14 @@ impl Binder<'_> {
             Rows::NotReturned(_) => return Ok(None),
             Rows::Denied(error) => return Err(error.clone()),
             Rows::Forbidden(how) => return Err(misplaced_recursion(name, how)),
-            &Rows::WorkTable(round, named) => {
-                columns.truncate(named);
+            &Rows::WorkTable(round, listed) => {
+                item.hidden = item.columns.split_off(listed);
+                item.hidden_ids = (1..).skip(listed).take(item.hidden.len()).collect();
                 self.named[place].rows = Rows::Forbidden("more than once");
                 Node::WorkTable(round, ids)
             }
         };
-        Ok(Some((Rel::leaf(node), columns)))
+        Ok(Some((Rel::leaf(node), item)))
     }
 
     fn recursive_union(

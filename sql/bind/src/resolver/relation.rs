@@ -15,8 +15,8 @@ use crate::names::{name_parts, undefined_table};
 
 /// What such a name refers to.
 enum Relation<'a> {
-    /// A WITH item or a transition table, with its columns.
-    WithItem(Vec<(String, Type)>),
+    /// A WITH item or a transition table, with its columns and the number of those that `*` stands for.
+    WithItem(Vec<(String, Type)>, usize),
     System(&'static SystemTable),
     Table(&'a Table),
     Sequence(u32),
@@ -44,8 +44,10 @@ impl<'a> Resolver<'a> {
 
         let name = parts.pop().unwrap_or_default();
         let (kind, item) = match relation {
-            Relation::WithItem(columns) => {
-                (RangeKind::Cte(name.clone()), Item { columns: self.numbered_columns(columns), ..Item::default() })
+            Relation::WithItem(columns, listed) => {
+                let mut columns = self.numbered_columns(columns);
+                let hidden = columns.split_off(listed);
+                (RangeKind::Cte(name.clone()), Item { columns, hidden, ..Item::default() })
             }
             Relation::System(table) => {
                 let kind = RangeKind::System { schema: table.schema.to_owned(), name: table.name.to_owned() };
@@ -91,9 +93,9 @@ impl<'a> Resolver<'a> {
 
     fn relation(&self, parts: &[String]) -> Result<Relation<'a>> {
         if let [only] = parts
-            && let Some(columns) = self.with_item_columns(only)?
+            && let Some((columns, listed)) = self.with_item_columns(only)?
         {
-            return Ok(Relation::WithItem(columns));
+            return Ok(Relation::WithItem(columns, listed));
         }
 
         let (catalog, session) = (self.context.catalog, self.context.session);

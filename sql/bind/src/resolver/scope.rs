@@ -56,7 +56,7 @@ pub(super) struct Item<'a> {
     pub schema: Option<&'a str>,
     pub range: Option<RangeId>,
     pub columns: Vec<Column<'a>>,
-    /// Its hidden region columns, which are found only by name.
+    /// Its hidden region columns, or those of SEARCH and CYCLE in a recursive term. They are found only by name.
     pub hidden: Vec<Column<'a>>,
     /// Its columns are found by their qualified names only: a join has merged them.
     pub is_merged: bool,

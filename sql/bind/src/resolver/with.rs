@@ -1,6 +1,6 @@
 //! WITH, and WITH RECURSIVE, whose columns have the names and types that its first term gives them.
 
-use sql_catalog::definition::{Cte, Cycle, Search};
+use sql_catalog::definition::{Cte, Cycle, QueryId, Search};
 use sql_error::{SqlError, code};
 use sql_parser::Traversal;
 use sql_types::Type;
@@ -20,8 +20,12 @@ pub(super) struct WithItem {
     columns: Columns,
 }
 
+pub(super) type NamedTypes = Vec<(String, Type)>;
+
 enum Columns {
-    Known(Vec<(String, Type)>),
+    Known(NamedTypes),
+    /// Those of the last round, and the number of its own. The others, from SEARCH and CYCLE, are found only by name.
+    Recurring(NamedTypes, usize),
     /// The item is being resolved, and must not name itself here.
     Pending,
     /// A write without RETURNING.
@@ -109,7 +113,12 @@ impl<'a> Resolver<'a> {
         let first = self.set_operand(first).and_then(|first| self.with_typed_outputs(first))?;
         let mut outputs = first.outputs.clone();
         rename(&mut outputs, alias)?;
-        self.with_items[own].columns = columns_of(outputs);
+
+        let listed = outputs.len();
+        if let Some(traversal) = self.input.annotations.traversal(&alias.name) {
+            self.traversal(traversal, &mut new_cte(alias, first.id), &mut outputs)?;
+        }
+        self.with_items[own].columns = Columns::Recurring(columns_of(outputs), listed);
 
         let step = self.set_operand(step)?;
         let (query, outputs) = self.set_operation(ast::SetOperator::Union, quantifier, [first, step])?;
@@ -124,8 +133,7 @@ impl<'a> Resolver<'a> {
         returns_rows: bool,
     ) -> Result<Cte> {
         let column_aliases = rename(&mut rows.outputs, alias)?;
-        let name = normalize(&alias.name);
-        let mut cte = Cte { name, column_aliases, is_materialized: None, query: rows.id, search: None, cycle: None };
+        let mut cte = Cte { column_aliases, ..new_cte(alias, rows.id) };
 
         let traversal = self.input.annotations.traversal(&alias.name);
         self.annotated.push(Annotated::Traversal(traversal));
@@ -133,7 +141,7 @@ impl<'a> Resolver<'a> {
             self.traversal(traversal, &mut cte, &mut rows.outputs)?;
         }
 
-        let columns = if returns_rows { columns_of(rows.outputs) } else { Columns::NotReturned };
+        let columns = if returns_rows { Columns::Known(columns_of(rows.outputs)) } else { Columns::NotReturned };
         self.with_items.push(WithItem { name: cte.name.clone(), columns });
         Ok(cte)
     }
@@ -170,15 +178,17 @@ impl<'a> Resolver<'a> {
         traversal.map_or(Ok(()), |_| fail(code::SYNTAX_ERROR, "WITH query is not recursive"))
     }
 
-    /// The columns of the WITH item or the transition table of this name, if there is one.
-    pub(super) fn with_item_columns(&self, name: &str) -> Result<Option<Vec<(String, Type)>>> {
+    /// The columns of the WITH item or the transition table of this name, if there is one, and how many `*` stands for.
+    pub(super) fn with_item_columns(&self, name: &str) -> Result<Option<(NamedTypes, usize)>> {
         let Some(item) = self.with_items.iter().rfind(|item| item.name == name) else {
-            let fields = self.exprs.variables.transition_table(name).map(|table| table.fields.iter());
-            return Ok(fields.map(|fields| fields.map(|field| (field.name.clone(), field.ty.clone())).collect()));
+            let Some(table) = self.exprs.variables.transition_table(name) else { return Ok(None) };
+            let columns = table.fields.iter().map(|field| (field.name.clone(), field.ty.clone()));
+            return Ok(Some((columns.collect(), table.fields.len())));
         };
 
         match &item.columns {
-            Columns::Known(columns) => Ok(Some(columns.clone())),
+            Columns::Known(columns) => Ok(Some((columns.clone(), columns.len()))),
+            Columns::Recurring(columns, listed) => Ok(Some((columns.clone(), *listed))),
             Columns::Pending => Err(misplaced_recursion(name, "outside the second term of its UNION")),
             Columns::NotReturned => {
                 fail(code::FEATURE_NOT_SUPPORTED, format!("WITH query \"{name}\" does not have a RETURNING clause"))
@@ -203,8 +213,13 @@ fn mentions(syntax: &impl ast::Visit, name: &str) -> bool {
     sql_parser::reads_with_query(syntax, |own| normalize(own) == name)
 }
 
-fn columns_of(outputs: Vec<Output>) -> Columns {
-    Columns::Known(outputs.into_iter().map(|output| (output.name, output.expr.ty)).collect())
+fn new_cte(alias: &ast::TableAlias, query: QueryId) -> Cte {
+    let name = normalize(&alias.name);
+    Cte { name, column_aliases: Vec::new(), is_materialized: None, query, search: None, cycle: None }
+}
+
+fn columns_of(outputs: Vec<Output>) -> NamedTypes {
+    outputs.into_iter().map(|output| (output.name, output.expr.ty)).collect()
 }
 
 /// Applies the column list of an item, and returns it.

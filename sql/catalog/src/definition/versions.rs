@@ -30,7 +30,7 @@ impl Tree {
             || self.queries.iter().any(|query| is_new_query(&query.body) || query.with.iter().any(is_merge_item))
             || !self.derivations.is_empty()
             || self.has_sort_family()
-            || self.nodes.iter().any(compares_images)
+            || self.nodes.iter().any(|node| compares_images(node) || self.is_traversal_column(node))
             || self.nodes.iter().any(|node| self.is_new_literal(node))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
@@ -53,6 +53,13 @@ impl Tree {
 
         of_calls.chain(self.windows.iter().flat_map(|window| &window.order_by)).any(|key| key.family.is_some())
             || self.queries.iter().flat_map(|query| &query.order_by).any(|key| key.family.is_some())
+    }
+
+    /// Whether a node is a column of SEARCH or CYCLE within the recursive term, whose range entry does not list it.
+    fn is_traversal_column(&self, node: &Node) -> bool {
+        let NodeKind::Column(reference) = node.kind else { return false };
+        let range = &self[reference.range];
+        matches!(range.kind, RangeKind::Cte(_)) && reference.column as usize > range.columns.len()
     }
 
     fn is_new_literal(&self, node: &Node) -> bool {

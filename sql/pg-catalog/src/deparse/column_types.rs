@@ -1,7 +1,7 @@
 //! The types of the columns of queries and range entries. A tree stores only those of expressions.
 
 use sql_catalog::definition::{
-    Body, Callee, ColumnRef, FieldOwner, FieldRef, NodeKind, QueryId, RangeId, RangeKind, Tree,
+    Body, Callee, ColumnRef, Cte, FieldOwner, FieldRef, NodeKind, QueryId, RangeId, RangeKind, Tree,
 };
 use sql_catalog::{Catalog, ParameterMode, pg_catalog};
 use sql_error::stack::level;
@@ -60,7 +60,7 @@ pub(super) fn column_base(tree: &Tree, catalog: &Catalog, column: ColumnRef) -> 
     let index = column.column as usize - 1;
     level(|| match &tree[column.range].kind {
         RangeKind::Subquery { query, .. } => output_base(tree, *query, index),
-        RangeKind::Cte(name) => output_base(tree, with_query(tree, column.range, name)?, index),
+        RangeKind::Cte(name) => output_base(tree, with_query(tree, column.range, name)?.query, index),
         RangeKind::Join(join) => common(join.using.get(index)?.map(|input| column_base(tree, catalog, input))),
         RangeKind::AliasedJoin { inputs, .. } => column_base(tree, catalog, *inputs.get(index)?),
         kind => column_type(tree, catalog, column).map(|ty| ty.base).or_else(|| field_base(tree, catalog, kind, index)),
@@ -104,7 +104,7 @@ fn field_base(tree: &Tree, catalog: &Catalog, range: &RangeKind, index: usize) -
 }
 
 /// The WITH query that a range entry names. Each query is stored after all those within it.
-fn with_query(tree: &Tree, range: RangeId, name: &str) -> Option<QueryId> {
+pub(super) fn with_query<'t>(tree: &'t Tree, range: RangeId, name: &str) -> Option<&'t Cte> {
     let user = tree.queries.iter().position(|query| match &query.body {
         Body::Select(select) => contains(tree, &select.from, range),
         Body::Write(write) => contains(tree, &write.from, range),
@@ -113,7 +113,7 @@ fn with_query(tree: &Tree, range: RangeId, name: &str) -> Option<QueryId> {
 
     let named = tree.queries[user..].iter().flat_map(|query| &query.with).filter(|cte| cte.name == name);
     // Only a recursive query is used before its end.
-    named.map(|cte| cte.query).min_by_key(|query| query.0 >= user)
+    named.min_by_key(|cte| cte.query.0 >= user)
 }
 
 fn contains(tree: &Tree, from: &[RangeId], range: RangeId) -> bool {

@@ -17,6 +17,8 @@ use sql_catalog::definition::{
 use sql_catalog::{Catalog, TableDescriptor};
 use sql_error::stack::level;
 
+use super::column_types::with_query;
+
 /// Stands for an object that is not in the catalog. It does not parse, so it cannot be restored as something else.
 pub(super) const MISSING: &str = "???";
 /// The longest identifier, in bytes.
@@ -35,7 +37,7 @@ pub(super) struct Entry {
     pub name: String,
     /// The columns that it has now, in order. For a join, only the merged ones.
     pub columns: Vec<Column>,
-    /// Hidden region columns, which have no place in an alias list.
+    /// Hidden region columns, or those of SEARCH and CYCLE in a recursive term. They have no place in an alias list.
     hidden: Vec<Column>,
 }
 
@@ -191,11 +193,20 @@ impl Builder<'_> {
 
         let name = range.alias.as_deref().or_else(|| default_name(self.tree, self.catalog, range));
         let name = name.map(|name| unique(name, |name| self.names.all_entries().any(|entry| entry.name == *name)));
-        let hidden = self.hidden_columns(range);
+        let hidden = self.hidden_columns(id);
         self.names.entries.insert(id, Entry { name: name.unwrap_or_default(), columns, hidden });
     }
 
-    fn hidden_columns(&self, range: &Range) -> Vec<Column> {
+    fn hidden_columns(&self, id: RangeId) -> Vec<Column> {
+        let range = &self.tree[id];
+        if let RangeKind::Cte(name) = &range.kind
+            && let Some(cte) = with_query(self.tree, id, name)
+        {
+            let sequence = cte.search.iter().map(|search| &search.sequence);
+            let added = sequence.chain(cte.cycle.iter().flat_map(|cycle| [&cycle.mark, &cycle.path]));
+            return (1..).skip(range.columns.len()).zip(added).map(|(id, name)| Column::new(id, name)).collect();
+        }
+
         let RangeKind::Relation { id, .. } = range.kind else { return Vec::new() };
         let columns = self.catalog.table(id).into_iter().flat_map(|table| &table.columns);
         columns.filter(|column| column.is_hidden_region()).map(|column| Column::new(column.id, &column.name)).collect()
