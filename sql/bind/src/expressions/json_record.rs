@@ -82,6 +82,16 @@ impl ExprBuilder<'_> {
 
     /// Gives a call that returns `record` the type of a column definition list.
     pub(crate) fn define_result(&mut self, mut call: Expr, fields: Arc<[Field]>) -> Result<Expr> {
+        // A function such as `unnest` returns the anonymous rows that it is given.
+        let is_record = |ty: &Type| ty.base.element().unwrap_or(ty.base) == PgType::Record;
+        let passes_rows = matches!(call.op, Op::Const(_) | Op::Row) || call.args.iter().any(|arg| is_record(&arg.ty));
+        if call.ty.base == PgType::Record && call.ty.fields.is_some() && passes_rows && !matches!(call.op, Op::Routine(_)) {
+            let given = call.ty.fields.clone().unwrap_or_default();
+            let has_domains = given.iter().zip(fields.iter()).all(|(own, listed)| listed.ty.domain.is_none() || listed.ty.domain == own.ty.domain);
+            let ty = Type::record(fields);
+            return if has_domains && call.ty.has_fields_like(&ty) { Ok(Expr { ty, ..call }) } else { Err(mismatched_row()) };
+        }
+
         if call.ty != PgType::Record.into() {
             let message =
                 "a column definition list is only allowed for functions returning \"record\" without OUT parameters";
@@ -109,16 +119,17 @@ fn base_row(given: Option<Expr>, fields: Arc<[Field]>) -> Result<Expr> {
         }
         Some(row) if row.as_const() != Some(&Datum::Null) => {
             if row.ty.fields.is_none() || !row.ty.has_fields_like(&ty) {
-                return fail(
-                    code::DATATYPE_MISMATCH,
-                    "function return row and query-specified return row do not match",
-                );
+                return Err(mismatched_row());
             }
             // Members are matched by the names in the value. The list only names the result's columns.
             Ok(Expr::new(Op::Coalesce, vec![row, base_row(None, fields)?], ty))
         }
         _ => Ok(Expr::constant(Datum::record(fields.clone(), vec![Datum::Null; fields.len()])?, ty)),
     }
+}
+
+fn mismatched_row() -> SqlError {
+    SqlError::new(code::DATATYPE_MISMATCH, "function return row and query-specified return row do not match")
 }
 
 pub(crate) fn missing_definitions() -> SqlError {
