@@ -85,8 +85,8 @@ impl<'a> ExprBuilder<'a> {
         let declared =
             Vec::from_iter(parameters.map(|parameter| argument_type(parameter, parameter.ty.pg_type(), spreads)));
         let types = Vec::from_iter(args.iter().map(|(_, value)| value.ty.clone()));
-        let polymorphism =
-            Polymorphism::infer(&declared, &types).ok_or_else(|| no_function(&routine.name, &given(&args)))?;
+        let polymorphism = self.infer_with_defaults(&routine, &places, &declared, &types)?;
+        let polymorphism = polymorphism.ok_or_else(|| no_function(&routine.name, &given(&args)))?;
 
         let mut call = RoutineCall::new(self.context, routine, Some(&polymorphism))?;
         call.is_rechecked = self.rights.is_rechecked;
@@ -110,6 +110,26 @@ impl<'a> ExprBuilder<'a> {
         }
 
         Ok((call, polymorphism, values))
+    }
+
+    /// Binds the polymorphic types of a call whose arguments are for the parameters at `places`. The defaults of the
+    /// others count too, unless they contradict the arguments: then they are converted.
+    fn infer_with_defaults(
+        &mut self,
+        routine: &RoutineDescriptor,
+        places: &[usize],
+        declared: &[PgType],
+        types: &[Type],
+    ) -> Result<Option<Polymorphism>> {
+        let (mut all_declared, mut all_types) = (declared.to_vec(), types.to_vec());
+        for (place, parameter) in routine.parameters.iter().enumerate() {
+            let ty = parameter.ty.pg_type();
+            if let Some(default) = parameter.default.as_ref().filter(|_| ty.is_polymorphic() && !places.contains(&place)) {
+                all_declared.push(ty);
+                all_types.push(self.parameter_default(default, &ty.into())?.ty);
+            }
+        }
+        Ok(Polymorphism::infer(&all_declared, &all_types).or_else(|| Polymorphism::infer(declared, types)))
     }
 
     pub(crate) fn routine_call(&mut self, candidate: Candidate, args: Vec<Argument>) -> Result<Expr> {
