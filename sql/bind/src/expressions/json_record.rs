@@ -85,11 +85,22 @@ impl ExprBuilder<'_> {
         // A function such as `unnest` returns the anonymous rows that it is given.
         let is_record = |ty: &Type| ty.base.element().unwrap_or(ty.base) == PgType::Record;
         let passes_rows = matches!(call.op, Op::Const(_) | Op::Row) || call.args.iter().any(|arg| is_record(&arg.ty));
-        if call.ty.base == PgType::Record && call.ty.fields.is_some() && passes_rows && !matches!(call.op, Op::Routine(_)) {
+        if call.ty.base == PgType::Record
+            && call.ty.fields.is_some()
+            && passes_rows
+            && !matches!(call.op, Op::Routine(_))
+        {
             let given = call.ty.fields.clone().unwrap_or_default();
-            let has_domains = given.iter().zip(fields.iter()).all(|(own, listed)| listed.ty.domain.is_none() || listed.ty.domain == own.ty.domain);
+            let has_domains = given
+                .iter()
+                .zip(fields.iter())
+                .all(|(own, listed)| listed.ty.domain.is_none() || listed.ty.domain == own.ty.domain);
             let ty = Type::record(fields);
-            return if has_domains && call.ty.has_fields_like(&ty) { Ok(Expr { ty, ..call }) } else { Err(mismatched_row()) };
+            return if has_domains && call.ty.has_fields_like(&ty) {
+                Ok(Expr { ty, ..call })
+            } else {
+                Err(mismatched_row())
+            };
         }
 
         if call.ty != PgType::Record.into() {

@@ -124,7 +124,9 @@ impl<'a> ExprBuilder<'a> {
         let (mut all_declared, mut all_types) = (declared.to_vec(), types.to_vec());
         for (place, parameter) in routine.parameters.iter().enumerate() {
             let ty = parameter.ty.pg_type();
-            if let Some(default) = parameter.default.as_ref().filter(|_| ty.is_polymorphic() && !places.contains(&place)) {
+            if let Some(default) =
+                parameter.default.as_ref().filter(|_| ty.is_polymorphic() && !places.contains(&place))
+            {
                 all_declared.push(ty);
                 all_types.push(self.parameter_default(default, &ty.into())?.ty);
             }

@@ -116,7 +116,8 @@ impl Grammar<'_, '_> {
         if self.take("current row") {
             return Ok(WindowFrameBound::CurrentRow);
         }
-        let offset = if self.take("unbounded") { None } else { Some(self.boxed()?) };
+        let is_unbounded = matches!(self.peek_nth(1), "preceding" | "following") && self.take("unbounded");
+        let offset = if is_unbounded { None } else { Some(self.boxed()?) };
         if self.take("preceding") {
             return Ok(WindowFrameBound::Preceding(offset));
         }

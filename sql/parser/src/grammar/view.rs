@@ -23,7 +23,8 @@ impl Grammar<'_, '_> {
         let mut new = self.new_relation(is_temporary)?;
         new.columns = if is_recursive { self.tuple(Self::name)? } else { self.optional_tuple(Self::name)? };
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
-        let query = if is_recursive { recursive_query(&new, self.nested(Self::kept_query)?) } else { self.kept_query()? };
+        let query =
+            if is_recursive { recursive_query(&new, self.nested(Self::kept_query)?) } else { self.kept_query()? };
         if self.take("with") {
             let reach = if self.take("local") { "local" } else { "cascaded" };
             _ = reach == "cascaded" && self.take(reach);
