@@ -11,6 +11,7 @@
 //! Knows nothing of names, apart from those of WITH items and cursors.
 
 mod aggregate;
+mod analyzed;
 mod call;
 mod conditional;
 mod define;

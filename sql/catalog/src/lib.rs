@@ -138,7 +138,8 @@ pub use readable::{index_of_key, readable_end, readable_key};
 pub use snapshot::{Catalog, EnabledRoles, NameRules, RelationRef};
 pub use sql_extensions::{Extension, Member as ExtensionMember};
 pub use statistics::{
-    ColumnSet, ColumnStatistics, ExtendedStatistics, Sample, Statistics, TableStatistics, has_distribution,
+    ColumnSet, ColumnStatistics, ExpressionId, ExtendedStatistics, Sample, SampledExpression, Statistics,
+    TableStatistics, has_distribution,
 };
 pub use table::{RowRegion, Table};
 pub use write_path::WritePath;

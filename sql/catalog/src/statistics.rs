@@ -26,7 +26,7 @@ use sql_types::{Datum, PgType};
 
 use crate::{ColumnDescriptor, IndexDescriptor, StatisticsDescriptor, Table, TableDescriptor};
 pub use extended::{ColumnSet, ExtendedStatistics};
-pub use sample::Sample;
+pub use sample::{Sample, SampledExpression};
 
 /// Larger values are counted, but not kept.
 const VALUE_BYTES_MAX: usize = 128;
@@ -43,22 +43,42 @@ pub struct TableStatistics {
     /// Where they were. A table that was truncated or rewritten since has them elsewhere.
     #[serde(rename = "index_id")]
     index_id: u32,
-    /// By column ID.
+    /// By column ID, which may be that of an indexed expression.
     #[serde(rename = "columns")]
     columns: BTreeMap<u32, ColumnStatistics>,
     /// By the OID of their statistics object.
     #[serde(rename = "extended", default)]
     extended: BTreeMap<u32, ExtendedStatistics>,
+    /// By the OID of their statistics object, and their place among its expressions.
+    #[serde(rename = "expressions", default, skip_serializing_if = "BTreeMap::is_empty")]
+    expressions: BTreeMap<u32, BTreeMap<usize, ColumnStatistics>>,
     /// By the OID of an inverted index: the common terms of its first column, and the fraction of the rows that have each.
     #[serde(rename = "terms", default, skip_serializing_if = "BTreeMap::is_empty")]
     terms: BTreeMap<u32, Vec<(Term, f64)>>,
 }
 
+/// An expression over a table's columns that can have statistics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ExpressionId {
+    /// The key of an index, by the ID of its virtual column.
+    Indexed(u32),
+    /// The OID of a statistics object, and the place among its expressions.
+    OfObject(u32, usize),
+}
+
+impl StatisticsDescriptor {
+    /// The IDs of its expressions.
+    pub fn expression_ids(&self) -> impl Iterator<Item = ExpressionId> {
+        (0..self.expressions.len()).map(|place| ExpressionId::OfObject(self.id, place))
+    }
+}
+
 /// What was found in a column. Fractions are of all rows, from 0 to 1.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ColumnStatistics {
+    /// The type of its values.
     #[serde(rename = "ty")]
-    ty: PgType,
+    pub ty: PgType,
     /// The fraction that is NULL.
     #[serde(rename = "null_fraction")]
     pub null_fraction: f64,
@@ -89,7 +109,7 @@ impl ColumnStatistics {
 impl TableStatistics {
     /// Removes the values that were sampled from rows. The counts stay.
     pub(crate) fn remove_values(&mut self) {
-        for column in self.columns.values_mut() {
+        for column in self.columns.values_mut().chain(self.expressions.values_mut().flat_map(BTreeMap::values_mut)) {
             (column.common_values, column.common_fractions, column.histogram) = Default::default();
         }
         self.extended.values_mut().for_each(|extended| extended.common.clear());
@@ -119,13 +139,28 @@ impl TableStatistics {
         self.columns.get(&column.id).filter(|found| found.ty == column.ty)
     }
 
+    /// Those of an expression, unless it is newer than they are or could not be evaluated.
+    pub fn expression(&self, id: ExpressionId) -> Option<&ColumnStatistics> {
+        match id {
+            ExpressionId::Indexed(column) => self.columns.get(&column),
+            ExpressionId::OfObject(object, place) => self.expressions.get(&object)?.get(&place),
+        }
+    }
+
+    /// Whether an expression of a statistics object has any.
+    pub fn has_expressions(&self) -> bool {
+        !self.expressions.is_empty()
+    }
+
     /// Those of a table's statistics objects, but for the objects that are newer than they are.
     pub fn extended<'a>(
         &'a self,
         table: &'a TableDescriptor,
     ) -> impl Iterator<Item = (&'a StatisticsDescriptor, &'a ExtendedStatistics)> {
         let is_known = |id: &u32| table.column_by_id(*id).and_then(|column| self.column(column)).is_some();
-        let objects = table.statistics.iter().filter(move |object| object.columns.iter().all(is_known));
+        let objects = table.statistics.iter().filter(move |object| {
+            object.columns.iter().all(is_known) && object.expression_ids().all(|id| self.expression(id).is_some())
+        });
         objects.filter_map(|object| Some((object, self.extended.get(&object.id)?)))
     }
 }

@@ -210,6 +210,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_statistic" => statistics::pg_statistic,
         "pg_statistic_ext" => statistics::pg_statistic_ext,
         "pg_stats_ext" => statistics::pg_stats_ext,
+        "pg_stats_ext_exprs" => statistics::pg_stats_ext_exprs,
         "pg_stats" => statistics::pg_stats,
         "pg_stat_xact_user_tables" | "pg_stat_xact_all_tables" => counters::pg_stat_xact_tables,
         "pg_stat_xact_user_functions" => counters::pg_stat_xact_functions,

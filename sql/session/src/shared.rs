@@ -4,7 +4,10 @@ mod destinations;
 mod garbage;
 mod job_cluster;
 mod protection;
+mod session_view;
 mod statistics;
+
+pub(crate) use session_view::view_of;
 
 use std::sync::Arc;
 use std::time::Duration;

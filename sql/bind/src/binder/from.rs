@@ -43,8 +43,16 @@ impl Binder<'_> {
         let virtual_columns = self.virtual_columns(table, &item)?;
         let generated_region = self.generated_region(table, &item, first)?.map(Arc::new);
         let statistics = self.context.catalog.statistics.of(table).filter(|statistics| statistics.rows > 0);
-        let scan =
-            Scan { table: table.clone(), first, statistics, virtual_columns, generated_region, membership: None };
+        let analyzed_expressions = self.expressions_with_statistics(table, &item, statistics.as_deref())?;
+        let scan = Scan {
+            table: table.clone(),
+            first,
+            statistics,
+            analyzed_expressions,
+            virtual_columns,
+            generated_region,
+            membership: None,
+        };
         Ok((Rel::leaf(Node::Scan(Box::new(scan))), item))
     }
 

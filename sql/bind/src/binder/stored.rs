@@ -192,7 +192,7 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn virtual_column(
+    pub(super) fn virtual_column(
         &mut self,
         table: &Arc<Table>,
         item: &Item,

@@ -77,6 +77,8 @@ pub struct Scan {
     pub first: ColumnId,
     /// What is known of its rows, if it had any when it was analyzed.
     pub statistics: Option<Arc<sql_catalog::TableStatistics>>,
+    /// The expressions of its statistics objects that have been analyzed.
+    pub analyzed_expressions: Vec<(sql_catalog::ExpressionId, Expr)>,
     /// What its virtual columns stand for, by their IDs in the table. The scan does not give them.
     pub virtual_columns: Arc<[(u32, Expr)]>,
     /// The expression of a generated region column, if rows with equal inputs are certain to be in one region.

@@ -12,7 +12,7 @@ use super::distinct::Design;
 use super::{VALUE_BYTES_MAX, packed};
 use crate::{StatisticsDescriptor, StatisticsKind};
 
-/// Some columns of a statistics object, by their places in it.
+/// Some columns of a statistics object, by their places in it. Its expressions follow its columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnSet(u8);
 

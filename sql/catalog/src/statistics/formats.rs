@@ -33,10 +33,16 @@ fn statistics() {
         index_id: 1,
         columns: [(2, golden.json("ColumnStatistics", column))].into(),
         extended: [(16_390, golden.json("ExtendedStatistics", extended))].into(),
+        expressions: [].into(),
         terms: [].into(),
     };
     let table = golden.json("TableStatistics", table);
 
     let terms = [(16_391, vec![(vec![1, 2], 0.25)])].into();
-    golden.json("TableStatistics.terms", TableStatistics { columns: [].into(), extended: [].into(), terms, ..table });
+    let TableStatistics { mut columns, .. } = table;
+    let table = TableStatistics { columns: [].into(), extended: [].into(), terms, ..table };
+    let table = golden.json("TableStatistics.terms", table);
+
+    let expressions = [(16_390, [(1, columns.remove(&2).unwrap())].into())].into();
+    golden.json("TableStatistics.expressions", TableStatistics { expressions, terms: [].into(), ..table });
 }

@@ -2,20 +2,27 @@
 //!
 //! Each row is kept with one probability. Whenever the sample is too large, that is halved, and each row in it stays by the toss of a coin.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use clock::Random;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_storage::out_of_line::{has_references, whole_bytes};
 use sql_storage::pack;
 use sql_types::{Datum, PgType, compare};
 use txn::KeyValue;
 
 use super::distinct::Design;
-use super::{ColumnStatistics, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, has_distribution, terms};
-use crate::Table;
+use super::{
+    ColumnStatistics, ExpressionId, ExtendedStatistics, TableStatistics, VALUE_BYTES_MAX, has_distribution, terms,
+};
+use crate::{StatisticsDescriptor, Table};
 
 const SAMPLE_ROWS: usize = 30_000;
 const SAMPLE_BYTES: usize = 16 << 20;
+
+/// The limit on the values of one expression.
+const COMPUTED_BYTES_MAX: usize = 2 * SAMPLE_BYTES;
 
 /// Terms are counted in about this much of the sample, and in no value that is larger.
 const TERM_SAMPLE_BYTES: usize = 256 << 10;
@@ -37,6 +44,20 @@ pub struct Sample {
     rows: Vec<SampledRow>,
     bytes: usize,
 }
+
+/// An expression that is analyzed like a column.
+pub struct SampledExpression<'a> {
+    /// Which one.
+    pub id: ExpressionId,
+    /// The type of its values.
+    pub ty: PgType,
+    /// The positions of the columns that it reads.
+    pub positions: BTreeSet<usize>,
+    /// Computes it from a row of the table.
+    pub evaluate: Evaluate<'a>,
+}
+
+type Evaluate<'a> = Box<dyn Fn(&[Datum]) -> Result<Datum, SqlError> + 'a>;
 
 #[derive(Debug)]
 struct SampledRow {
@@ -88,11 +109,24 @@ impl Sample {
     ///
     /// # Errors
     /// XX001 when a row does not decode; 57014 when the work is cancelled.
-    pub fn statistics(&self, table: &Table, taken_ns: u64, target: Option<usize>) -> Result<TableStatistics, SqlError> {
+    pub fn statistics(
+        &self,
+        table: &Table,
+        expressions: &[SampledExpression<'_>],
+        taken_ns: u64,
+        target: Option<usize>,
+    ) -> Result<TableStatistics, SqlError> {
         let index_id = table.primary.index_id;
         let rows = (self.seen as f64 / self.offered_fraction).round() as u64;
-        let mut statistics =
-            TableStatistics { taken_ns, rows, index_id, columns: [].into(), extended: [].into(), terms: [].into() };
+        let mut statistics = TableStatistics {
+            taken_ns,
+            rows,
+            index_id,
+            columns: [].into(),
+            extended: [].into(),
+            expressions: [].into(),
+            terms: [].into(),
+        };
         if self.rows.is_empty() {
             return Ok(statistics);
         }
@@ -114,20 +148,54 @@ impl Sample {
             statistics.columns.insert(column.id, summary);
         }
 
-        let object_share = TABLE_TARGET / table.statistics.iter().flat_map(|object| &object.columns).count().max(1);
-        for object in table.statistics.iter().filter(|object| object.columns.len() > 1 && object.target != Some(0)) {
-            let target = object.target.map_or(default_target, usize::from).min(object_share);
-            let positions = table.positions_of_ids(&object.columns);
-            if positions.iter().all(|position| has_distribution(table.columns[*position].ty)) {
-                let columns =
-                    positions.iter().map(|position| self.values(table, *position)).collect::<Result<Vec<_>, _>>()?;
-                statistics
-                    .extended
-                    .insert(object.id, ExtendedStatistics::of(&columns, &object.kinds, &design, target)?);
+        for expression in expressions.iter().filter(|_| default_target > 0) {
+            if let ExpressionId::Indexed(id) = expression.id
+                && let Some(values) = self.computed_values(table, expression)?
+            {
+                statistics.columns.insert(id, summarize(values, expression.ty, &design, default_target.min(share)));
             }
+        }
+
+        let width = |object: &StatisticsDescriptor| object.columns.len() + object.expressions.len();
+        let object_share = TABLE_TARGET / table.statistics.iter().map(width).sum::<usize>().max(1);
+        for object in table.statistics.iter().filter(|object| object.target != Some(0)) {
+            let target = object.target.map_or(default_target, usize::from).min(object_share);
+            self.add_object(table, (object, expressions), &mut statistics, &design, target)?;
         }
         self.add_terms(table, &mut statistics, default_target.min(share))?;
         Ok(statistics)
+    }
+
+    /// Adds the statistics of each expression of an object, and those of all its columns and expressions together.
+    fn add_object(
+        &self,
+        table: &Table,
+        (object, expressions): (&StatisticsDescriptor, &[SampledExpression<'_>]),
+        statistics: &mut TableStatistics,
+        design: &Design,
+        target: usize,
+    ) -> Result<(), SqlError> {
+        let mut compared = Vec::new();
+        for position in table.positions_of_ids(&object.columns) {
+            if has_distribution(table.columns[position].ty) {
+                compared.push(self.values(table, position)?);
+            }
+        }
+
+        for (place, id) in object.expression_ids().enumerate() {
+            if let Some(expression) = expressions.iter().find(|expression| expression.id == id)
+                && let Some(values) = self.computed_values(table, expression)?
+            {
+                compared.extend(has_distribution(expression.ty).then(|| values.clone()));
+                let summary = summarize(values, expression.ty, design, target);
+                statistics.expressions.entry(object.id).or_default().insert(place, summary);
+            }
+        }
+
+        if compared.len() > 1 && compared.len() == object.columns.len() + object.expressions.len() {
+            statistics.extended.insert(object.id, ExtendedStatistics::of(&compared, &object.kinds, design, target)?);
+        }
+        Ok(())
     }
 
     /// Adds the common terms of the inverted indexes whose first column has statistics.
@@ -159,6 +227,33 @@ impl Sample {
                 codec.decode_into(&sampled.stored.value, &mut row).map(|()| std::mem::take(&mut row[position]))
             })
             .collect()
+    }
+
+    /// The values of an expression. `None` if it fails for a row or they are too large, which must not cost the table its statistics.
+    fn computed_values(
+        &self,
+        table: &Table,
+        expression: &SampledExpression<'_>,
+    ) -> Result<Option<Vec<Datum>>, SqlError> {
+        let (codec, mut row) = (table.codec.only(|place| expression.positions.contains(&place)), table.absent_row());
+        let (mut values, mut bytes) = (Vec::with_capacity(self.rows.len()), 0);
+
+        for sampled in &self.rows {
+            sql_context::interrupt::check()?;
+            codec.decode_into(&sampled.stored.value, &mut row)?;
+            let value = match (expression.evaluate)(&row) {
+                Ok(value) => value,
+                Err(error) if error.code == code::QUERY_CANCELED => return Err(error),
+                Err(_) => return Ok(None),
+            };
+
+            bytes += value.heap_bytes();
+            if bytes > COMPUTED_BYTES_MAX {
+                return Ok(None);
+            }
+            values.push(value);
+        }
+        Ok(Some(values))
     }
 }
 

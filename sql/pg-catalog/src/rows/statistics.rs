@@ -39,9 +39,9 @@ pub(super) fn pg_stats(table: &SystemTable, context: &Context) -> Vec<Row> {
                 Datum::Float4(found.null_fraction as f32),
                 int4(found.width),
                 distinct_values(column, found, statistics.rows),
-                array_text(&found.common_values, column, context),
+                array_text(&found.common_values, column.ty, column.typmod, context),
                 array(PgType::Float4, found.common_fractions.iter().map(|fraction| Datum::Float4(*fraction as f32))),
-                array_text(&found.histogram, column, context),
+                array_text(&found.histogram, column.ty, column.typmod, context),
             ]);
         }
     }
@@ -81,7 +81,7 @@ pub(super) fn pg_statistic(table: &SystemTable, context: &Context) -> Vec<Row> {
                         int2(kind),
                         oid(operator_id(symbol, column.ty)),
                         oid(collation),
-                        array_text(values, column, context),
+                        array_text(values, column.ty, column.typmod, context),
                     ]
                 });
             let mut next = || slots.next().unwrap_or([int2(0), oid(0), oid(0), Datum::Null]);
@@ -130,10 +130,14 @@ fn operator_id(symbol: &str, ty: PgType) -> u32 {
 
 /// The number of distinct values. Below zero it is a fraction of the rows.
 fn distinct_values(column: &ColumnDescriptor, found: &ColumnStatistics, rows: u64) -> Datum {
-    let (distinct, all) = (found.distinct.unwrap_or(0.0), rows as f64);
-    let is_declared = column.tuning.distinct_among(rows).map(f64::round) == Some(distinct.round());
+    let is_declared = column.tuning.distinct_among(rows).map(f64::round) == Some(found.distinct.unwrap_or(0.0).round());
     let declared = column.tuning.n_distinct().filter(|_| is_declared);
-    Datum::Float4(declared.unwrap_or(if distinct > all / 10.0 { -distinct / all } else { distinct }) as f32)
+    Datum::Float4(declared.unwrap_or(estimated_distinct(found, rows)) as f32)
+}
+
+fn estimated_distinct(found: &ColumnStatistics, rows: u64) -> f64 {
+    let (distinct, all) = (found.distinct.unwrap_or(0.0), rows as f64);
+    if distinct > all / 10.0 { -distinct / all } else { distinct }
 }
 
 pub(super) fn pg_statistic_ext(system: &SystemTable, context: &Context) -> Vec<Row> {
@@ -164,6 +168,7 @@ pub(super) fn pg_stats_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
         "statistics_name",
         "statistics_owner",
         "attnames",
+        "exprs",
         "kinds",
         "inherited",
         "n_distinct",
@@ -178,11 +183,16 @@ pub(super) fn pg_stats_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
         let Some(statistics) = shown(table, context) else { continue };
         for (object, found) in statistics.extended(table) {
             let columns = Vec::from_iter(object.columns.iter().filter_map(|id| table.column_by_id(*id)));
-            let numbers =
-                |set: ColumnSet| Vec::from_iter(set.places().map(|at| object.columns[at].to_string())).join(", ");
-            let matrix = |ty, of: &dyn Fn((&Datum, &&ColumnDescriptor)) -> Datum| {
+            let of_expressions = object.expression_ids().filter_map(|id| Some((statistics.expression(id)?.ty, -1)));
+            let types = Vec::from_iter(columns.iter().map(|column| (column.ty, column.typmod)).chain(of_expressions));
+
+            // Expressions are numbered from -1 down.
+            let number =
+                |at: usize| object.columns.get(at).map_or(columns.len() as i64 - 1 - at as i64, |id| i64::from(*id));
+            let numbers = |set: ColumnSet| Vec::from_iter(set.places().map(|at| number(at).to_string())).join(", ");
+            let matrix = |ty, of: &dyn Fn((&Datum, &(PgType, i32))) -> Datum| {
                 let lines =
-                    Vec::from_iter(found.common.iter().map(|one| array(ty, one.values.iter().zip(&columns).map(of))));
+                    Vec::from_iter(found.common.iter().map(|one| array(ty, one.values.iter().zip(&types).map(of))));
                 if lines.is_empty() {
                     Datum::Null
                 } else {
@@ -196,23 +206,71 @@ pub(super) fn pg_stats_ext(table: &SystemTable, context: &Context) -> Vec<Row> {
                 text(&object.name),
                 optional(context.catalog.role(table.owner).map(|role| &role.name)),
                 array(PgType::Name, columns.iter().map(|column| text(&column.name))),
+                array(PgType::Text, expressions(context, table, object).iter().map(text)),
                 kinds(object),
                 FALSE,
                 in_braces(found.distinct.iter().map(|(set, count)| format!("\"{}\": {count}", numbers(*set)))),
                 in_braces(
-                    found.dependencies.iter().map(|one| {
-                        format!("\"{} => {}\": {:.6}", numbers(one.from), object.columns[one.to], one.degree)
-                    }),
+                    found
+                        .dependencies
+                        .iter()
+                        .map(|one| format!("\"{} => {}\": {:.6}", numbers(one.from), number(one.to), one.degree)),
                 ),
-                matrix(PgType::Text, &|(value, column)| {
-                    optional(
-                        (!value.is_null()).then(|| to_text(value, column.ty, column.typmod, &context.session.types)),
-                    )
+                matrix(PgType::Text, &|(value, (ty, typmod))| {
+                    optional((!value.is_null()).then(|| to_text(value, *ty, *typmod, &context.session.types)))
                 }),
                 matrix(PgType::Bool, &|(value, _)| Datum::Bool(value.is_null())),
                 array(PgType::Float8, found.common.iter().map(|one| Datum::Float8(one.fraction))),
                 array(PgType::Float8, found.common.iter().map(|one| Datum::Float8(one.base_fraction))),
             ]);
+        }
+    }
+    rows.finish()
+}
+
+pub(super) fn pg_stats_ext_exprs(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = [
+        "schemaname",
+        "tablename",
+        "statistics_schemaname",
+        "statistics_name",
+        "statistics_owner",
+        "expr",
+        "inherited",
+        "null_frac",
+        "avg_width",
+        "n_distinct",
+        "most_common_vals",
+        "most_common_freqs",
+        "histogram_bounds",
+    ];
+    let (mut rows, roles) = (Rows::new(table, names), context.roles());
+    for table in context.tables().filter(|table| roles.has(table.owner) && !roles.is_subject_to_policies(table)) {
+        let statistics = shown(table, context);
+        for object in &table.statistics {
+            for (id, expression) in object.expression_ids().zip(expressions(context, table, object)) {
+                let found = statistics.as_ref().and_then(|all| Some((all.expression(id)?, all.rows)));
+                let known = |of: &dyn Fn(&ColumnStatistics, u64) -> Datum| {
+                    found.map_or(Datum::Null, |(found, rows)| of(found, rows))
+                };
+                rows.push([
+                    optional(context.schema_name_of(table.schema_id)),
+                    text(&table.name),
+                    optional(context.schema_name_of(table.schema_id)),
+                    text(&object.name),
+                    optional(context.catalog.role(table.owner).map(|role| &role.name)),
+                    text(&expression),
+                    known(&|_, _| FALSE),
+                    known(&|found, _| Datum::Float4(found.null_fraction as f32)),
+                    known(&|found, _| int4(found.width)),
+                    known(&|found, rows| Datum::Float4(estimated_distinct(found, rows) as f32)),
+                    known(&|found, _| array_text(&found.common_values, found.ty, -1, context)),
+                    known(&|found, _| {
+                        array(PgType::Float4, found.common_fractions.iter().map(|own| Datum::Float4(*own as f32)))
+                    }),
+                    known(&|found, _| array_text(&found.histogram, found.ty, -1, context)),
+                ]);
+            }
         }
     }
     rows.finish()
@@ -234,8 +292,8 @@ fn in_braces(items: impl ExactSizeIterator<Item = String>) -> Datum {
 }
 
 /// Values as an array of them is written; NULL for none.
-fn array_text(values: &[Datum], column: &ColumnDescriptor, context: &Context) -> Datum {
+fn array_text(values: &[Datum], ty: PgType, typmod: i32, context: &Context) -> Datum {
     let settings = &context.session.types;
-    let array = texts(values.iter().map(|value| to_text(value, column.ty, column.typmod, settings)));
+    let array = texts(values.iter().map(|value| to_text(value, ty, typmod, settings)));
     optional(array.natural_type().map(|ty| to_text(&array, ty, -1, settings)))
 }

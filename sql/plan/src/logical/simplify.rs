@@ -28,6 +28,8 @@ pub(crate) struct Simplifier {
 impl Simplifier {
     /// Adds the simplified forms of a table's index expressions and predicates, so that simplified queries match them.
     pub fn add_index_forms(&mut self, scan: &mut Scan) {
+        scan.analyzed_expressions.iter_mut().for_each(|(_, expr)| _ = self.value(expr));
+
         let mut added = Vec::new();
         for (id, written) in scan.virtual_columns.iter() {
             let mut form = written.clone();

@@ -31,7 +31,7 @@ use super::scan::{Access, Bound, Equal, Path, SearchOperator};
 const OVERRULED_FACTOR: f64 = 3.0;
 const OVERRULED_ROWS: f64 = 30.0;
 
-/// Indexed expressions and the rare terms of inverted indexes have no statistics. One of their values is taken to match at most
+/// Indexed calls of users' functions and the rare terms of inverted indexes have no statistics. One of their values is taken to match at most
 /// this fraction of the rows.
 const UNKNOWN_VALUE_FRACTION: f64 = 0.005;
 

@@ -10,18 +10,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use sql_catalog::{Catalog, pg_catalog};
+use sql_catalog::Catalog;
 use sql_context::activity::Activity;
 use sql_context::names::is_temporary_schema;
 use sql_context::settings::{Frequent, Modes, definition, shown_name};
-use sql_context::{AskedSettings, PostgresVersion, SessionBase, SessionView, Timeouts, User, Users};
+use sql_context::{PostgresVersion, SessionBase, SessionView, Timeouts, User, Users};
 use sql_error::SqlError;
-use sql_types::TypeSettings;
 
 pub(super) use run_as::Entered;
 
 use crate::connection_limits::ConnectionLimits;
-use crate::shared::Shared;
+use crate::shared::{Shared, view_of};
 
 /// Settings told to the client at the start and whenever they change.
 const REPORTED: &[&str] = &[
@@ -81,23 +80,8 @@ struct AfterLocal {
 impl Settings {
     /// The defaults, for the session of who has logged in.
     pub fn new(database: &str, activity: &Arc<Activity>, shared: &Shared) -> Settings {
-        let base = SessionBase {
-            users: Users::default(),
-            database: database.to_owned(),
-            database_id: activity.database_id,
-            search_path: Vec::new(),
-            temporary_schema: shared.temporary_schema(activity.id),
-            activity: activity.clone(),
-            settings: sql_context::settings::Settings::default(),
-            asked_settings: AskedSettings::default(),
-            random: shared.random.fork(&format!("session {}", activity.backend_pid)),
-            row_ids: shared.row_ids.clone(),
-            uuid_clock: shared.uuid_clock.clone(),
-            follower_read_delay: shared.database.follower_read_delay(),
-            gateway_region: shared.region.clone(),
-        };
         let mut settings = Settings {
-            base: Arc::new(base),
+            base: Arc::new(shared.default_settings(database, activity)),
             before: None,
             after_local: AfterLocal::default(),
             first_role: None,
@@ -161,20 +145,8 @@ impl Settings {
     pub fn timeless_view(&self, catalog: &Arc<Catalog>) -> Arc<SessionView> {
         match &mut *self.timeless.lock() {
             Some((known, view)) if Arc::ptr_eq(known, catalog) && self.are_seen_by(view) => view.clone(),
-            last => last.insert((catalog.clone(), self.new_view(catalog))).1.clone(),
+            last => last.insert((catalog.clone(), view_of(self.base.clone(), catalog))).1.clone(),
         }
-    }
-
-    #[cold]
-    fn new_view(&self, catalog: &Arc<Catalog>) -> Arc<SessionView> {
-        let (timezone, style, user_types) =
-            (self.base.settings.timezone, self.base.settings.style, catalog.user_types().clone());
-        let folding = catalog.database_by_id(self.base.database_id).map(|own| own.locale.folding).unwrap_or_default();
-        let types = TypeSettings { timezone, style, transaction_micros: 0, names: None, user_types, folding };
-        let mut view = SessionView { base: self.base.clone(), types };
-        let names = pg_catalog::Context { catalog: catalog.clone(), session: Arc::new(view.clone()) };
-        view.types.names = Some(Arc::new(names));
-        Arc::new(view)
     }
 
     /// Whether a view shows the settings as they are now.

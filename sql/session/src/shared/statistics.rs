@@ -8,6 +8,7 @@
 //! unreported, and the reports for one analysis grow with the number of nodes, not with time. The report that makes a table
 //! due also claims its analysis, so that only one node reads it.
 
+mod expressions;
 mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +16,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kv_types::version::Feature;
-use sql_catalog::{AnalysisTurn, Table, TableStatistics};
+use sql_catalog::{AnalysisTurn, Catalog, Table, TableStatistics};
+use sql_context::SessionBase;
 use sql_context::apart::Apart;
 use sql_error::SqlError;
 use sql_execute::large_values::ValueLoader;
+use sql_functions::FunctionContext;
 use txn::{Span, Timestamp, Transaction, TxnOptions};
 
-use super::Shared;
+use super::{Shared, view_of};
 
 /// Defaults of `autovacuum_analyze_threshold` and `autovacuum_analyze_scale_factor`.
 const ANALYZE_THRESHOLD: f64 = 500.0;
@@ -153,7 +156,8 @@ impl Shared {
         target: Option<usize>,
     ) -> Result<(), SqlError> {
         let past = self.database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
-        self.manager.publish_statistics(table.id, self.sample(apart, past, table.clone(), target).await?).await
+        let statistics = self.sample(apart, past, self.manager.current(), table.clone(), target).await?;
+        self.manager.publish_statistics(table.id, statistics).await
     }
 
     /// Computes a table's statistics from the rows that a transaction sees.
@@ -161,16 +165,24 @@ impl Shared {
         &self,
         apart: &Apart,
         transaction: Arc<Transaction>,
+        catalog: Arc<Catalog>,
         table: Arc<Table>,
         target: Option<usize>,
     ) -> Result<TableStatistics, SqlError> {
         let at = transaction.read_timestamp();
         let (database, random) = (self.database.clone(), self.random.fork(&format!("sample at {}", at.wall_ns)));
+        let database_id = catalog.schema_by_id(table.schema_id).map_or(0, |schema| schema.database_id);
+        let view =
+            view_of(Arc::new(SessionBase { database_id, ..self.default_settings("", &Arc::default()) }), &catalog);
+
         let statistics = apart.run(async move {
             let (start, end) = table.index_span(&table.primary);
             let mut sample = reading::read_sample(&database, &transaction, Span { start, end }, target, random).await?;
             ValueLoader::new(&transaction).load_each(sample.rows_mut(), &|id| table.codec.has_column(id)).await?;
-            sample.statistics(&table, at.wall_ns, target)
+
+            // An expression that names a type of an open transaction cannot be bound, and waits for the next analysis.
+            let context = FunctionContext { catalog: &catalog, session: &view };
+            sample.statistics(&table, &expressions::bind(context, &table).unwrap_or_default(), at.wall_ns, target)
         });
 
         let mut statistics = statistics.await?;

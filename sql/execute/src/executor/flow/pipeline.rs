@@ -120,6 +120,7 @@ impl Pipeline {
                     table: table.clone(),
                     first: self.first,
                     statistics: None,
+                    analyzed_expressions: Vec::new(),
                     virtual_columns: Arc::default(),
                     generated_region: None,
                     membership: None,

@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use sql_bind::tree::{ColumnId, Columns, Comparison, Expr, Op, Scan};
-use sql_catalog::ColumnStatistics;
+use sql_catalog::{ColumnStatistics, ExpressionId};
 use sql_error::stack::level;
 use sql_functions::like_prefix;
 use sql_types::{Datum, compare};
@@ -40,10 +40,18 @@ pub(crate) struct Analyzed<'a> {
     derived: BTreeMap<ColumnId, Column<'a>>,
 }
 
-/// A column that has statistics.
+/// What a [`Column`] stands for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Column(ColumnId),
+    /// An expression of a statistics object, with the first column of its scan.
+    Expression(ColumnId, ExpressionId),
+}
+
+/// A column or an expression that has statistics.
 #[derive(Clone, Copy)]
 struct Column<'a> {
-    id: ColumnId,
+    id: Subject,
     /// The first column of its scan.
     scan: ColumnId,
     rows: f64,
@@ -73,18 +81,20 @@ impl<'a> Analyzed<'a> {
         self.column_by_id(id).is_some_and(|column| column.statistics.null_fraction > 0.0)
     }
 
-    /// How many combinations of values these columns have, where that is known. One that is computed counts as those it is made of.
+    /// How many combinations of values these columns have, where that is known. One that is computed counts as those it is
+    /// made of, unless its expression has statistics.
     pub fn combinations(&self, ids: &[ColumnId]) -> Option<f64> {
-        let (mut rest, mut seen, mut open) = (Vec::new(), Columns::new(), ids.to_vec());
+        let (mut rest, mut seen, mut open) = (BTreeMap::new(), Columns::new(), ids.to_vec());
         while let Some(id) = open.pop() {
             match self.computed.get(&id).filter(|expr| !expr.is_volatile()) {
                 _ if !seen.insert(id) => {}
+                Some(expr) if let Some(column) = self.expression(expr) => _ = rest.insert(column.id, column.distinct),
                 Some(expr) => open.extend(expr.columns()),
-                None => rest.push(id),
+                None => _ = rest.insert(Subject::Column(id), self.distinct(id)),
             }
         }
         let together: f64 = self.scans.values().map(|scan| extended::take_combinations(scan, &mut rest)).product();
-        rest.iter().try_fold(together, |all, id| Some(all * self.distinct(*id)?))
+        rest.values().try_fold(together, |all, distinct| Some(all * (*distinct)?))
     }
 
     fn column_by_id(&self, id: ColumnId) -> Option<Column<'a>> {
@@ -96,12 +106,28 @@ impl<'a> Analyzed<'a> {
     }
 
     fn column(&self, expr: &Expr) -> Option<Column<'a>> {
-        match (&expr.op, &expr.args[..]) {
-            (Op::Cast(_), [inner]) if inner.ty.base.category() == expr.ty.base.category() => {
-                self.column_by_id(inner.as_column()?)
-            }
-            _ => self.column_by_id(expr.as_sort_key().map_or(expr, |(value, _)| value).as_column()?),
+        let value = match (&expr.op, &expr.args[..]) {
+            (Op::Cast(_), [inner]) if inner.ty.base.category() == expr.ty.base.category() => inner,
+            _ => expr.as_sort_key().map_or(expr, |(value, _)| value),
+        };
+        match value.as_column() {
+            Some(id) => self.column_by_id(id),
+            None => self.expression(value).or_else(|| self.expression(expr)),
         }
+    }
+
+    /// The statistics of an expression that is indexed, or named by a statistics object.
+    fn expression(&self, expr: &Expr) -> Option<Column<'a>> {
+        if expr.is_leaf() {
+            return None;
+        }
+
+        self.scans.values().find_map(|scan| {
+            let mut named = scan.analyzed_expressions.iter().filter(|(_, form)| form == expr);
+            let mut indexed = scan.virtual_columns.iter().filter(|(_, form)| form == expr);
+            let of_index = |(id, _): &(u32, Expr)| Column::of(scan, scan.table.position_of_id(*id)?);
+            named.find_map(|(id, _)| Column::of_expression(scan, *id, expr)).or_else(|| indexed.find_map(of_index))
+        })
     }
 
     /// The fraction for which all of them hold.
@@ -109,6 +135,7 @@ impl<'a> Analyzed<'a> {
         let (mut fraction, mut pairs, mut bounded) = (1.0, Vec::new(), BTreeMap::new());
         for condition in conditions {
             match (&condition.op, &condition.args[..]) {
+                _ if let Some(test) = self.expression(condition) => fraction *= test.equal(Some(&Datum::Bool(true))),
                 (Op::Compare(Comparison::Equal), [one, other]) => pairs.push((one, other)),
                 (Op::Compare(Comparison::NotEqual), [one, other]) if !self.is_empty() => {
                     fraction *= self.unless_null(one, 1.0 - self.equalities([(one, other)]));
@@ -161,7 +188,7 @@ impl<'a> Analyzed<'a> {
     fn implied_by(&self, condition: &Expr) -> f64 {
         let mut by_scan = BTreeMap::<_, Columns>::new();
         for column in condition.columns().into_iter().filter_map(|id| self.column_by_id(id)) {
-            by_scan.entry(column.scan).or_default().insert(column.id);
+            by_scan.entry(column.scan).or_default().extend(column.column_id());
         }
         let restrictions =
             by_scan.values().filter(|_| by_scan.len() > 1).filter_map(|columns| implied(condition, columns));
@@ -178,7 +205,7 @@ impl<'a> Analyzed<'a> {
     fn with_terms(&self, key: &Expr, operator: &str, value: &Expr) -> Option<f64> {
         let column = self.column(key)?;
         let scan @ Scan { table, statistics, .. } = *self.scans.get(&column.scan)?;
-        let id = table.columns[scan.position(column.id)?].id;
+        let id = table.columns[scan.position(column.column_id()?)?].id;
 
         let mut indexes =
             table.indexes.iter().filter(|index| index.is_inverted() && index.declared_columns()[0].column_id == id);
@@ -204,7 +231,7 @@ impl<'a> Analyzed<'a> {
                 None if array.op == Op::Array => (EQUAL * array.args.len() as f64).min(OTHER),
                 None => (EQUAL * array.as_const()?.elements().len() as f64).min(OTHER),
             },
-            (Op::Column(_), _) => self.column(condition)?.equal(Some(&Datum::Bool(true))),
+            _ if let Some(column) = self.column(condition) => column.equal(Some(&Datum::Bool(true))),
             _ if let Some((text, prefix)) = required_prefix(condition) => {
                 self.column(text).map_or(BETWEEN, |column| column.starting_with(&prefix))
             }
@@ -295,16 +322,23 @@ fn searched_fraction<'a>(scan: &Scan, path: &Path, column: impl Fn(usize) -> Opt
 
 impl<'a> Column<'a> {
     fn of(scan: &'a Scan, position: usize) -> Option<Self> {
+        let statistics = scan.statistics.as_ref()?.column(&scan.table.columns[position])?;
+        Column::new(scan, Subject::Column(scan.first + position), statistics)
+    }
+
+    fn of_expression(scan: &'a Scan, id: ExpressionId, expr: &Expr) -> Option<Self> {
+        let statistics = scan.statistics.as_ref()?.expression(id).filter(|found| found.ty == expr.ty.base)?;
+        Column::new(scan, Subject::Expression(scan.first, id), statistics)
+    }
+
+    fn new(scan: &'a Scan, id: Subject, statistics: &'a ColumnStatistics) -> Option<Self> {
         let table = scan.statistics.as_ref()?;
-        let statistics = table.column(&scan.table.columns[position])?;
-        Some(Column {
-            id: scan.first + position,
-            scan: scan.first,
-            rows: table.rows as f64,
-            analyzed_ns: table.taken_ns,
-            distinct: statistics.distinct,
-            statistics,
-        })
+        let (rows, analyzed_ns) = (table.rows as f64, table.taken_ns);
+        Some(Column { id, scan: scan.first, rows, analyzed_ns, distinct: statistics.distinct, statistics })
+    }
+
+    fn column_id(self) -> Option<ColumnId> {
+        if let Subject::Column(id) = self.id { Some(id) } else { None }
     }
 
     fn common(self) -> impl Iterator<Item = (&'a Datum, &'a f64)> {

@@ -54,7 +54,7 @@ impl Session {
                 let transaction = self.handle().await?.transaction.clone();
                 catalog.statistics.install_private(
                     table.id,
-                    self.shared.sample(&self.apart, transaction, table.clone(), target).await?,
+                    self.shared.sample(&self.apart, transaction, catalog.clone(), table.clone(), target).await?,
                 );
                 self.activity.statistics.lock().changes.remove(table.id);
             } else if committed.table(table.id).is_none_or(|known| known.primary.index_id != table.primary.index_id) {

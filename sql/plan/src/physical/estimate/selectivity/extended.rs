@@ -5,11 +5,11 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use sql_bind::tree::{ColumnId, Scan};
+use sql_bind::tree::Scan;
 use sql_catalog::ExtendedStatistics;
 use sql_types::Datum;
 
-use super::{Column, order};
+use super::{Column, Subject, order};
 
 /// A column has this value, or one that is not known yet.
 type Equality<'a> = (Column<'a>, Option<&'a Datum>);
@@ -17,15 +17,24 @@ type Equality<'a> = (Column<'a>, Option<&'a Datum>);
 /// Those on the columns of one object, by their places in it.
 type Covered<'a> = BTreeMap<usize, Equality<'a>>;
 
-/// The statistics of a scan's objects, each with its columns.
-fn objects(scan: &Scan) -> impl Iterator<Item = (Vec<ColumnId>, &ExtendedStatistics)> {
-    scan.statistics.iter().flat_map(|statistics| statistics.extended(&scan.table)).map(|(object, found)| {
-        (scan.table.positions_of_ids(&object.columns).iter().map(|position| scan.first + position).collect(), found)
+/// The statistics of a scan's objects, each with its columns and expressions.
+fn objects(scan: &Scan) -> impl Iterator<Item = (Vec<Subject>, &ExtendedStatistics)> {
+    // Several objects may name one expression. A query's expression is recognized as the first of them.
+    let first_equal = |id| {
+        let form = scan.analyzed_expressions.iter().find(|(own, _)| *own == id).map(|(_, form)| form);
+        let first = scan.analyzed_expressions.iter().find(|(_, own)| Some(own) == form);
+        Subject::Expression(scan.first, first.map_or(id, |(id, _)| *id))
+    };
+
+    scan.statistics.iter().flat_map(|statistics| statistics.extended(&scan.table)).map(move |(object, found)| {
+        let positions = scan.table.positions_of_ids(&object.columns);
+        let columns = positions.iter().map(|position| Subject::Column(scan.first + position));
+        (columns.chain(object.expression_ids().map(first_equal)).collect(), found)
     })
 }
 
 /// Removes the columns whose combinations were counted, and returns how many they have.
-pub(super) fn take_combinations(scan: &Scan, ids: &mut Vec<ColumnId>) -> f64 {
+pub(super) fn take_combinations(scan: &Scan, ids: &mut BTreeMap<Subject, Option<f64>>) -> f64 {
     let (mut sets, mut combinations) = (Vec::new(), 1.0);
     for (columns, found) in objects(scan) {
         sets.extend(
@@ -34,8 +43,8 @@ pub(super) fn take_combinations(scan: &Scan, ids: &mut Vec<ColumnId>) -> f64 {
     }
     sets.sort_by_key(|(set, _)| std::cmp::Reverse(set.len()));
     for (set, count) in sets {
-        if set.iter().all(|id| ids.contains(id)) {
-            ids.retain(|id| !set.contains(id));
+        if set.iter().all(|id| ids.contains_key(id)) {
+            ids.retain(|id, _| !set.contains(id));
             combinations *= count;
         }
     }
@@ -44,7 +53,7 @@ pub(super) fn take_combinations(scan: &Scan, ids: &mut Vec<ColumnId>) -> f64 {
 
 /// The fraction for which all of these equalities hold, on columns of these scans.
 pub(super) fn all_equal<'a>(scans: impl IntoIterator<Item = &'a Scan>, mut rest: Vec<Equality<'a>>) -> f64 {
-    let covered = |columns: &[ColumnId], all: &[Equality<'a>]| -> Covered<'a> {
+    let covered = |columns: &[Subject], all: &[Equality<'a>]| -> Covered<'a> {
         all.iter().filter_map(|one| Some((columns.iter().position(|id| *id == one.0.id)?, *one))).collect()
     };
     let (mut objects, mut fraction) = (Vec::from_iter(scans.into_iter().flat_map(objects)), 1.0);
