@@ -11,6 +11,7 @@
 //! Sources: PostgreSQL 15 manual, 8.5.3 and appendices B.4 and B.5.
 
 mod rules;
+mod summer;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -21,6 +22,7 @@ pub use rules::TimeZoneRules;
 
 use super::Interval;
 use rules::NamedZone;
+use summer::Summer;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 /// An offset is less than a week.
@@ -36,10 +38,27 @@ pub struct TimeZone(Rule);
 enum Rule {
     Utc,
     Named(&'static NamedZone),
-    /// Seconds east of UTC, and what that time is called, padded with zeros.
-    Fixed(i32, [u8; ABBREVIATION_BYTES_MAX]),
+    Fixed(Offset),
+    /// A POSIX zone with its standard time and its daylight saving time.
+    Seasonal([Offset; 2], Summer),
     /// Moscow's standard time, the one abbreviation in use whose offset has changed.
     Moscow,
+}
+
+/// Seconds east of UTC, and what that time is called, padded with zeros.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Offset(i32, [u8; ABBREVIATION_BYTES_MAX]);
+
+impl Offset {
+    fn called(abbreviation: &str, east_seconds: i32) -> Option<Offset> {
+        let mut bytes = [0; ABBREVIATION_BYTES_MAX];
+        bytes.get_mut(..abbreviation.len())?.copy_from_slice(abbreviation.to_ascii_uppercase().as_bytes());
+        Some(Offset(east_seconds, bytes))
+    }
+
+    fn abbreviation(self) -> String {
+        String::from_utf8_lossy(&self.1).trim_end_matches('\0').to_owned()
+    }
 }
 
 static ABBREVIATIONS: LazyLock<BTreeMap<&str, TimeZone>> = LazyLock::new(|| {
@@ -61,7 +80,7 @@ impl TimeZone {
 
     /// So many seconds east of UTC, all year.
     pub const fn fixed(east_seconds: i32) -> TimeZone {
-        TimeZone(Rule::Fixed(east_seconds, [0; ABBREVIATION_BYTES_MAX]))
+        TimeZone(Rule::Fixed(Offset(east_seconds, [0; ABBREVIATION_BYTES_MAX])))
     }
 
     /// As far east of UTC as an interval says.
@@ -83,20 +102,13 @@ impl TimeZone {
     /// By its name in the tz database, in any case, or by a POSIX specification such as `UTC+3`.
     ///
     /// # Errors
-    /// 22023 for anything else; 0A000 for a POSIX specification with summer time.
+    /// 22023 for anything else.
     pub fn parse(name: &str) -> Result<TimeZone, SqlError> {
         if let Some(zone) = TimeZoneRules::current().zone(name) {
             return Ok(TimeZone::named(zone));
         }
-        match posix(name) {
-            Some((abbreviation, west, "")) if abbreviation.len() <= ABBREVIATION_BYTES_MAX => {
-                Ok(TimeZone::called(&abbreviation.to_ascii_uppercase(), -west))
-            }
-            Some((.., summer)) if summer.starts_with(|c: char| c.is_ascii_alphabetic() || c == '<') => {
-                Err(SqlError::unsupported(format!("the POSIX time zone \"{name}\", with rules for summer time,")))
-            }
-            _ => Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))),
-        }
+        let unknown = || SqlError::new(code::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"));
+        posix(name).map(TimeZone).ok_or_else(unknown)
     }
 
     /// As an expression names it: an abbreviation, which stands for one offset all year, goes before a zone of that name.
@@ -127,7 +139,6 @@ impl TimeZone {
             return match TimeZone::parse(value) {
                 Ok(zone @ TimeZone(Rule::Named(named))) => Ok((zone, named.name.clone())),
                 Ok(zone) if zone.offset_at_utc(0) % 60 == 0 => Ok((zone, value.to_ascii_uppercase())),
-                Err(error) if error.code == code::FEATURE_NOT_SUPPORTED => Err(error),
                 _ => Err(invalid()),
             };
         };
@@ -135,17 +146,12 @@ impl TimeZone {
             return Err(invalid().detail("UTC timezone offset is out of range."));
         }
         let (offset, westward) = (format_offset(east), if east < 0 { '+' } else { '-' });
-        Ok((TimeZone::called(&offset, east), format!("<{offset}>{westward}{}", &offset[1..])))
+        let zone = TimeZone(Rule::Fixed(Offset::called(&offset, east).ok_or_else(invalid)?));
+        Ok((zone, format!("<{offset}>{westward}{}", &offset[1..])))
     }
 
     fn named(zone: &'static NamedZone) -> TimeZone {
         if zone.name == "UTC" { TimeZone::UTC } else { TimeZone(Rule::Named(zone)) }
-    }
-
-    fn called(abbreviation: &str, east_seconds: i32) -> TimeZone {
-        let mut bytes = [0; ABBREVIATION_BYTES_MAX];
-        bytes.iter_mut().zip(abbreviation.bytes()).for_each(|(place, byte)| *place = byte);
-        TimeZone(Rule::Fixed(east_seconds, bytes))
     }
 
     /// Those of the tz database.
@@ -160,7 +166,11 @@ impl TimeZone {
 
     /// Whether daylight saving time is in force at an instant.
     pub fn is_dst_at_utc(&self, micros: i64) -> bool {
-        matches!(self.0, Rule::Named(zone) if zone.info_at(micros).dst().is_dst())
+        match self.0 {
+            Rule::Named(zone) => zone.info_at(micros).dst().is_dst(),
+            Rule::Seasonal(offsets, summer) => summer.contains(micros, offsets.map(|offset| offset.0)),
+            _ => false,
+        }
     }
 
     /// Seconds east of UTC in force at an instant.
@@ -168,7 +178,8 @@ impl TimeZone {
         /// From 2011-03-26 23:00 to 2014-10-25 22:00 UTC, in seconds.
         const MOSCOW_AHEAD: std::ops::Range<i64> = 1_301_180_400..1_414_274_400;
         match self.0 {
-            Rule::Fixed(seconds, _) => seconds,
+            Rule::Fixed(offset) => offset.0,
+            Rule::Seasonal(offsets, _) => offsets[usize::from(self.is_dst_at_utc(micros))].0,
             Rule::Utc => 0,
             Rule::Named(zone) => zone.offset_at(micros),
             Rule::Moscow => 3600 * (3 + i32::from(MOSCOW_AHEAD.contains(&(micros / 1_000_000)))),
@@ -180,7 +191,8 @@ impl TimeZone {
         match self.0 {
             Rule::Utc => "UTC".to_owned(),
             Rule::Named(zone) => zone.info_at(micros).abbreviation().to_owned(),
-            Rule::Fixed(_, name) => String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned(),
+            Rule::Fixed(offset) => offset.abbreviation(),
+            Rule::Seasonal(offsets, _) => offsets[usize::from(self.is_dst_at_utc(micros))].abbreviation(),
             Rule::Moscow => "MSK".to_owned(),
         }
     }
@@ -197,16 +209,35 @@ impl TimeZone {
     }
 }
 
-/// The abbreviation, the seconds west of UTC, and what follows them in a POSIX specification.
-fn posix(text: &str) -> Option<(&str, i32, &str)> {
+/// `STD offset [DST [offset] [, rules]]`, where offsets count westward.
+fn posix(text: &str) -> Option<Rule> {
+    let (name, west, rest) = posix_part(text)?;
+    let standard = Offset::called(name, -signed_seconds(west)?)?;
+    if rest.is_empty() {
+        return Some(Rule::Fixed(standard));
+    }
+
+    let (name, west, rules) = posix_part(rest).filter(|(name, ..)| !name.is_empty())?;
+    let east = if west.is_empty() { standard.0 + 3600 } else { -signed_seconds(west)? };
+    Some(Rule::Seasonal([standard, Offset::called(name, east)?], Summer::parse(rules, signed_seconds)?))
+}
+
+/// Splits off an abbreviation and the offset after it.
+fn posix_part(text: &str) -> Option<(&str, &str, &str)> {
+    let is_of_offset = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-');
     let (abbreviation, rest) = match text.strip_prefix('<') {
         Some(quoted) => quoted.split_once('>')?,
-        None => text.split_at(text.find(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | ','))?),
+        None => text.split_at(text.find(|c: char| is_of_offset(c) || c == ',').unwrap_or(text.len())),
     };
-    let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
-    let end = unsigned.find(|c: char| !c.is_ascii_digit() && c != ':').unwrap_or(unsigned.len());
-    let seconds = clock_seconds(&unsigned[..end]).filter(|seconds| *seconds <= OFFSET_SECONDS_MAX)?;
-    Some((abbreviation, if rest.starts_with('-') { -seconds } else { seconds }, &unsigned[end..]))
+    let (offset, rest) = rest.split_at(rest.find(|c: char| !is_of_offset(c) && c != ':').unwrap_or(rest.len()));
+    Some((abbreviation, offset, rest))
+}
+
+/// `[+|-]h[:m[:s]]` in seconds.
+fn signed_seconds(text: &str) -> Option<i32> {
+    let unsigned = Some(text.strip_prefix(['+', '-']).unwrap_or(text)).filter(|digits| !digits.contains('+'))?;
+    let seconds = clock_seconds(unsigned).filter(|seconds| *seconds <= OFFSET_SECONDS_MAX)?;
+    Some(if text.starts_with('-') { -seconds } else { seconds })
 }
 
 /// `h[:m[:s]]` in seconds.
@@ -225,7 +256,7 @@ pub fn parse_offset(text: &str) -> Option<i32> {
         length @ 3.. if !digits.contains(':') => {
             clock_seconds(&format!("{}:{}", &digits[..length - 2], &digits[length - 2..]))
         }
-        _ => clock_seconds(digits),
+        _ => clock_seconds(digits.strip_suffix(':').unwrap_or(digits)),
     };
     seconds.filter(|seconds| *seconds < 16 * 3600).map(|seconds| if text.starts_with('-') { -seconds } else { seconds })
 }
