@@ -42,6 +42,7 @@ pub const VERSION_5: ReleasedNames = ReleasedNames {
         ("jsonb_strip_nulls", 2),
         ("random", 2),
         ("timezone", 1),
+        ("width_bucket", 2),
     ],
     types: include_str!("released_names/version_5_types.txt"),
 };
@@ -67,7 +68,8 @@ impl ReleasedNames {
         let is_later = match (name, given) {
             ("min" | "max", [ty]) => *ty == PgType::Bytea || ty.is_row(),
             ("age", [ty]) => *ty == PgType::Xid,
-            ("reverse", [ty]) => *ty == PgType::Bytea,
+            ("like_escape" | "overlay" | "reverse", [ty, ..]) => *ty == PgType::Bytea,
+            ("overlaps", [PgType::Time, ..]) => given.contains(&PgType::Interval),
             _ => false,
         };
         !is_later && self.has_function(name, given.len())

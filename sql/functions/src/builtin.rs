@@ -46,6 +46,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         trigrams::register,
         text_search::register,
         notations::register,
+        crate::spelled::register,
     ];
     let of_json = [
         jsonb::register,

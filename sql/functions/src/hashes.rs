@@ -9,7 +9,7 @@ use sql_types::{Datum, PgType};
 use super::registry::{Arg, Call, Registry, Ret};
 
 /// The names of the 32-bit function and of the seeded 64-bit function for each type.
-const FUNCTIONS: [(&str, &str, Arg); 25] = [
+const FUNCTIONS: [(&str, &str, Arg); 29] = [
     ("hashbool", "hashboolextended", Arg::Is(PgType::Bool)),
     ("hashbytea", "hashbyteaextended", Arg::Is(PgType::Bytea)),
     ("hashdate", "hashdateextended", Arg::Is(PgType::Date)),
@@ -29,6 +29,10 @@ const FUNCTIONS: [(&str, &str, Arg); 25] = [
     ("hashmacaddr8", "hashmacaddr8extended", Arg::Is(PgType::MacAddr8)),
     ("hash_numeric", "hash_numeric_extended", Arg::Is(PgType::Numeric)),
     ("hash_array", "hash_array_extended", Arg::AnyArray),
+    ("hashenum", "hashenumextended", Arg::Enum),
+    ("hash_range", "hash_range_extended", Arg::Range),
+    ("hash_multirange", "hash_multirange_extended", Arg::Multirange),
+    ("jsonb_hash", "jsonb_hash_extended", Arg::Is(PgType::Jsonb)),
     ("time_hash", "time_hash_extended", Arg::Is(PgType::Time)),
     ("timetz_hash", "timetz_hash_extended", Arg::Is(PgType::TimeTz)),
     ("timestamp_hash", "timestamp_hash_extended", Arg::Is(PgType::Timestamp)),

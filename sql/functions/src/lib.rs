@@ -56,6 +56,7 @@ mod series;
 mod snapshots;
 mod sort_keys;
 mod specials;
+mod spelled;
 mod sql_json;
 mod sql_xml;
 mod strings;

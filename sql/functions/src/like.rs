@@ -2,8 +2,9 @@
 
 use sql_error::{SqlError, checkpoint, code};
 use sql_types::Datum;
-use sql_types::PgType::{Bool, Bpchar, Text};
+use sql_types::PgType::{Bool, Bpchar, Bytea, Text};
 
+use super::digest::bytes;
 use super::registry::{Registry, text};
 
 pub(super) fn register(r: &mut Registry) {
@@ -17,8 +18,18 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("like_escape", &[Text, Text], Text, |_, a| {
         Ok(Datum::Text(with_backslash(text(&a[0]), escape_of(&a[1])?)))
     });
+    r.strict("~~", &[Bytea, Bytea], Bool, |_, a| matches(&characters(&a[0]), &characters(&a[1])).map(Datum::Bool));
+    r.strict("like_escape", &[Bytea, Bytea], Bytea, |_, a| {
+        let pattern = with_backslash(&characters(&a[0]), escape_of(&Datum::Text(characters(&a[1])))?);
+        Ok(Datum::Bytea(pattern.chars().map(|c| c as u8).collect()))
+    });
     r.strict("similar_to_escape", &[Text], Text, |_, a| similar(text(&a[0]), Some('\\')).map(Datum::Text));
     r.strict("similar_to_escape", &[Text, Text], Text, |_, a| similar(text(&a[0]), escape_of(&a[1])?).map(Datum::Text));
+}
+
+/// A `bytea` as a text with one character for each byte.
+fn characters(value: &Datum) -> String {
+    checkpoint::each(bytes(value).iter()).map(|byte| char::from(*byte)).collect()
 }
 
 /// What every text begins with that matches a pattern.

@@ -91,7 +91,7 @@ pub(super) fn register(r: &mut Registry) {
     for ty in [Timestamp, TimestampTz, Time] {
         r.strict("overlaps", &[ty; 4], Bool, overlaps).called_on_null();
     }
-    for ty in [Timestamp, TimestampTz] {
+    for ty in [Timestamp, TimestampTz, Time] {
         r.strict("overlaps", &[ty, PgType::Interval, ty, PgType::Interval], Bool, overlaps).called_on_null().stable();
         r.strict("overlaps", &[ty, ty, ty, PgType::Interval], Bool, overlaps).called_on_null().stable();
         r.strict("overlaps", &[ty, PgType::Interval, ty, ty], Bool, overlaps).called_on_null().stable();
@@ -134,6 +134,9 @@ fn overlaps(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
     let period = |start: &Datum, end: &Datum| -> Result<(Option<i64>, Option<i64>), SqlError> {
         let start = at(start);
         let end = match (end, start) {
+            (Datum::Interval(length), Some(start)) if call.types[0] == Time => {
+                Some((start + length.clock_shift(false)?).rem_euclid(DAY))
+            }
             (Datum::Interval(length), Some(start)) => Some(add_interval_in_zone(start, *length, &zone)?),
             (end, _) => at(end),
         };

@@ -189,16 +189,20 @@ fn byte_at(value: &[u8], place: i64) -> Result<u8, SqlError> {
     })
 }
 
-fn overlay(value: &str, with: &str, start: i64, length: i64) -> Result<Datum, SqlError> {
+/// The length of the part that `overlay` keeps before the replacement, and the offset of the part that it keeps after it.
+fn overlay_bounds(start: i64, length: i64) -> Result<(usize, usize), SqlError> {
     if start < 1 {
         return Err(SqlError::new("22011", "negative substring length not allowed"));
     }
     if i32::try_from(start + length).is_err() {
         return Err(SqlError::new("22003", "integer out of range"));
     }
-    let head: String = value.chars().take(start as usize - 1).collect();
-    let tail: String = value.chars().skip((start - 1 + length).max(0) as usize).collect();
-    string(head + with + &tail)
+    Ok((start as usize - 1, (start - 1 + length).max(0) as usize))
+}
+
+fn overlay(value: &str, with: &str, start: i64, length: i64) -> Result<Datum, SqlError> {
+    let (head, tail) = overlay_bounds(start, length)?;
+    string(value.chars().take(head).collect::<String>() + with + skip_characters(value, tail))
 }
 
 fn pad(value: &str, length: i64, fill: &str, left: bool) -> Result<Datum, SqlError> {
@@ -476,6 +480,13 @@ fn binary(r: &mut Registry) {
             count(windows.position(|window| window == part).map_or(0, |at| at + 1))
         }
     });
+    for args in [&[Bytea, Bytea, Int4][..], &[Bytea, Bytea, Int4, Int4]] {
+        r.strict("overlay", args, Bytea, |_, a| {
+            let (value, with) = (bytes(&a[0]), bytes(&a[1]));
+            let (head, tail) = overlay_bounds(int(&a[2]), a.get(3).map_or(with.len() as i64, int))?;
+            Ok(Datum::Bytea([&value[..head.min(value.len())], with, &value[tail.min(value.len())..]].concat()))
+        });
+    }
     r.strict("bit_count", &[Bytea], Int8, |_, a| {
         Ok(Datum::Int8(bytes(&a[0]).iter().map(|byte| i64::from(byte.count_ones())).sum()))
     });

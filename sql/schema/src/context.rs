@@ -205,11 +205,14 @@ fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
         NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
             let has_new_names = !call.argument_names.is_empty()
                 && (name.starts_with("regexp_") || name.starts_with("make_time") || name.ends_with("_strip_nulls"));
-            let is_built_in = sql_bind::is_built_in(name) || sql_functions::is_aggregate(name);
+            let is_built_in = sql_bind::is_built_in(name)
+                || sql_functions::is_aggregate(name)
+                || (name == "timestamptz" && given.len() == 2);
             has_new_names || (is_built_in && !VERSION_5.has_call(name, &given))
         }
         NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => !VERSION_5.has_call(name, &given),
         NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
+        NodeKind::Operator { symbol, .. } => symbol.ends_with("~~") && given.contains(&PgType::Bytea),
         NodeKind::Cast => given.iter().any(|from| {
             [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)
         }),

@@ -1,8 +1,8 @@
-//! Functions that reorder the slices of an array along its first dimension.
+//! Functions that reorder the slices of an array along its first dimension, or search a sorted array.
 
 use std::cmp::Ordering;
 
-use sql_error::{SqlError, checkpoint};
+use sql_error::{SqlError, checkpoint, code};
 use sql_types::{Datum, Dimension, PgType, compare};
 
 use crate::registry::{Arg, Call, Registry, Ret};
@@ -11,6 +11,7 @@ pub(super) fn register(r: &mut Registry) {
     r.polymorphic("array_reverse", &[Arg::AnyArray], Ret::Same(0), |call, a| {
         from_slices(call, &a[0], &Vec::from_iter((0..outer_length(&a[0])).rev()), None)
     });
+    r.polymorphic("width_bucket", &[Arg::Element, Arg::AnyArray], Ret::Is(PgType::Int4), bucket);
     for count in 1..=3 {
         let args = [Arg::AnyArray, Arg::Is(PgType::Bool), Arg::Is(PgType::Bool)];
         r.polymorphic("array_sort", &args[..count], Ret::Same(0), sort);
@@ -38,6 +39,21 @@ pub fn from_slices(
     let mut dimensions = array.dimensions().into_owned();
     dimensions[0] = first.unwrap_or(dimensions[0]);
     super::shaped(call, values.cloned().collect(), &dimensions)
+}
+
+/// The number of thresholds that a value has reached.
+fn bucket(call: &Call<'_>, a: &[Datum]) -> Result<Datum, SqlError> {
+    let element = call.types[0];
+    if element.is_collatable() || element.is_row() || !sql_types::Type::from(element).is_comparable() {
+        return Err(SqlError::unsupported(format!("width_bucket with thresholds of type {element}")));
+    }
+    if a[1].dimensions().len() > 1 {
+        return Err(SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, "thresholds must be one-dimensional array"));
+    }
+    if a[1].elements().iter().any(Datum::is_null) {
+        return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
+    }
+    Ok(Datum::Int4(a[1].elements().partition_point(|threshold| compare(threshold, &a[0]).is_le()) as i32))
 }
 
 /// The binder sets [`Call::order`] if the elements sort by a collation.

@@ -186,7 +186,7 @@ impl Fields {
                 if offset.is_empty() { Ok(()) } else { self.take_offset(offset) }
             }
             _ if token.bytes().all(|byte| byte.is_ascii_digit()) => match token.len() {
-                length @ 6.. => {
+                length @ 6.. if !self.has_day() || self.time_micros.is_none() => {
                     set(&mut self.year, (number(&token[..length - 4])?, length - 4))?;
                     set(&mut self.month, number(&token[length - 4..length - 2])?)?;
                     set(&mut self.day, number(&token[length - 2..])?)

@@ -96,8 +96,10 @@ pub fn parse_timestamptz(text: &str, typmod: i32, settings: &TypeSettings) -> Re
 fn instant(moment: Moment, text: &str, choose: impl Fn(Option<TimeZone>) -> TimeZone) -> Result<i64, SqlError> {
     match moment {
         Moment::Infinite(is_last) => Ok(if is_last { i64::MAX } else { i64::MIN }),
-        Moment::Local(days, time, zone) => timestamp(days, time)
-            .and_then(|local| timestamp(0, local_to_utc(local, &choose(zone))))
-            .map_err(|_| SqlError::new("22008", format!("timestamp out of range: \"{text}\""))),
+        // Only the instant must be in range, not the local time.
+        Moment::Local(days, time, zone) => days
+            .checked_mul(DAY)
+            .and_then(|midnight| timestamp(0, local_to_utc(midnight.checked_add(time)?, &choose(zone))).ok())
+            .ok_or_else(|| SqlError::new("22008", format!("timestamp out of range: \"{text}\""))),
     }
 }
