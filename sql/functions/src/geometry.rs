@@ -11,7 +11,7 @@ use sql_types::{CastContext, Datum, PgType, Special, cast, cast_context};
 
 use super::registry::{Body, Call, Registry};
 use super::specials::division_by_zero;
-use relations::{area, bounds, closest, contains, crossing, distance, intersects, is_same, length, slope};
+use relations::{area, bounds, closest, closest_to_straight, contains, crossing, distance, intersects, is_same, length, slope};
 
 type Result<T = Datum> = std::result::Result<T, SqlError>;
 
@@ -93,8 +93,9 @@ fn constructors(r: &mut Registry) {
 }
 
 fn measures(r: &mut Registry) {
-    r.strict("box_center", &[Box], POINT, converted);
-    r.strict("circle_center", &[Circle], POINT, converted);
+    for (name, ty) in [("box_center", Box), ("circle_center", Circle), ("lseg_center", Lseg), ("poly_center", Polygon)] {
+        r.strict(name, &[ty], POINT, converted);
+    }
     for (name, types) in [("center", &[Box, Circle][..]), ("@@", &[Box, Circle, Lseg, Polygon])] {
         types.iter().for_each(|ty| _ = r.strict(name, &[*ty], POINT, converted));
     }
@@ -117,6 +118,9 @@ fn measures(r: &mut Registry) {
     r.strict("slope", &[POINT; 2], Float8, |_, a| Ok(Datum::Float8(point(&a[0])?.slope(point(&a[1])?))));
     r.strict("isclosed", &[Path], Bool, |_, a| Ok(Datum::Bool(matches!(figure(&a[0])?, Figure::Path(_, true)))));
     r.strict("isopen", &[Path], Bool, |_, a| Ok(Datum::Bool(matches!(figure(&a[0])?, Figure::Path(_, false)))));
+    for (ty, part) in [(POINT, Float8), (Lseg, POINT)] {
+        r.strict("figure[]=", &[ty, part, Int4], ty, with_part).called_on_null();
+    }
     // What subscripts stand for, which count from zero.
     for (ty, part) in [(POINT, Float8), (Line, Float8), (Lseg, POINT), (Box, POINT)] {
         r.strict("figure[]", &[ty, Int4], part, |_, a| {
@@ -128,6 +132,24 @@ fn measures(r: &mut Registry) {
             Ok(a[1].as_i64().and_then(|at| parts.get(usize::try_from(at).ok()?).cloned()).unwrap_or_default())
         });
     }
+}
+
+/// A point or a segment after an assignment to a subscript. A NULL figure or part changes nothing.
+fn with_part(_: &Call<'_>, a: &[Datum]) -> Result {
+    let Some(at) = a[2].as_i64() else {
+        return Err(SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "array subscript in assignment must not be null"));
+    };
+    if a[0].is_null() || a[1].is_null() {
+        return Ok(a[0].clone());
+    }
+
+    give(match (figure(&a[0])?, at) {
+        (Figure::Point(before), 0) => Figure::Point(Point { x: float(&a[1]), ..*before }),
+        (Figure::Point(before), 1) => Figure::Point(Point { y: float(&a[1]), ..*before }),
+        (Figure::Segment([_, end]), 0) => Figure::Segment([point(&a[1])?, *end]),
+        (Figure::Segment([start, _]), 1) => Figure::Segment([*start, point(&a[1])?]),
+        _ => return Err(SqlError::new(code::ARRAY_SUBSCRIPT_ERROR, "array subscript out of range")),
+    })
 }
 
 /// Points are complex numbers to these: multiplying turns and scales around the origin.
@@ -259,7 +281,9 @@ fn meetings(r: &mut Registry) {
         });
     }
     for pair in [[Lseg, Lseg], [Lseg, Box], [Line, Lseg]] {
-        r.strict("##", &pair, POINT, |_, _| Err(SqlError::unsupported("the closest point to a segment or a line")));
+        r.strict("##", &pair, POINT, |_, a| {
+            closest_to_straight(figure(&a[0])?, figure(&a[1])?)?.map(Figure::Point).map_or(Ok(Datum::Null), give)
+        });
     }
 }
 

@@ -99,6 +99,11 @@ impl ExprBuilder<'_> {
             let (path, value) = (self.jsonb_path(steps)?, self.assigned_part(value, &PgType::Jsonb.into(), name)?);
             return self.call("jsonb[]=", vec![Expr::new(Op::Coalesce, before, PgType::Jsonb), path, value]);
         }
+        if let ([Bracket::Index(index)], PgType::Point | PgType::Lseg) = (&chain[..], ty.base) {
+            let part = if ty.base == PgType::Point { PgType::Float8 } else { PgType::Point };
+            let args = vec![before, self.assigned_part(value, &part.into(), name)?, self.subscript(index.clone())?];
+            return self.call("figure[]=", args);
+        }
         let Subscripts { is_slice, args } = self.subscripts(ty, chain)?;
         let wanted = Type::new(ty.base.element().filter(|_| !is_slice).unwrap_or(ty.base), ty.typmod);
         let value = self.assigned_part(value, &wanted, name)?;
@@ -148,6 +153,9 @@ impl ExprBuilder<'_> {
 
     /// Where one subscript is a slice, all are: `[n]` is then `[1:n]`.
     fn subscripts(&mut self, ty: &Type, chain: Vec<Bracket>) -> Result<Subscripts> {
+        if matches!(ty.base, PgType::Name | PgType::Point | PgType::Lseg | PgType::Line | PgType::Box) {
+            return Err(SqlError::unsupported(format!("this use of subscripts on type {}", ty.base)));
+        }
         if !ty.base.is_array() {
             let message = format!("cannot subscript type {} because it does not support subscripting", ty.base);
             return fail(code::DATATYPE_MISMATCH, message);

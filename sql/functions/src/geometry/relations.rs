@@ -239,6 +239,26 @@ pub fn closest(to: Point, on: &Figure) -> Option<Point> {
     found.filter(|point| !to.distance(*point).is_nan())
 }
 
+/// The point of a segment or a box that is closest to a line or a segment. None if they are parallel.
+pub fn closest_to_straight(to: &Figure, on: &Figure) -> Result<Option<Point>> {
+    let gap = |point: Point, figure: &Figure| closest(point, figure).map_or(f64::NAN, |found| point.distance(found));
+    let nearest = |candidates: Vec<Point>| {
+        let measured = candidates.into_iter().map(|point| (gap(point, to), point)).filter(|(gap, _)| !gap.is_nan());
+        measured.min_by(|one, other| one.0.total_cmp(&other.0)).map(|(_, point)| point)
+    };
+    let on_edge = |edge: Edge| match to {
+        Figure::Line(line) => crossing_of_edge(edge, *line).map_or_else(|| vec![edge[1], edge[0]], |point| vec![point]),
+        _ if let Some(point) = crossing_of_edges(edge, [to.points()[0], to.points()[1]]) => vec![point],
+        _ => to.points().iter().filter_map(|end| closest(*end, &Figure::Segment(edge))).chain(edge).collect(),
+    };
+
+    Ok(match on {
+        Figure::Box(_) if intersects(on, to)? || covers(on, to.points()[1]) => closest(on.center(), to),
+        Figure::Segment(_) if slope(to) == slope(on) => None,
+        _ => nearest(edges(on).into_iter().flat_map(on_edge).collect()),
+    })
+}
+
 /// None to a path that has no edge. Between two boxes it is that of their centres.
 pub fn distance(one: &Figure, other: &Figure) -> Result<Option<f64>> {
     let from = |point: Point, to: &Figure| closest(point, to).map_or(f64::NAN, |found| point.distance(found));
