@@ -11,7 +11,9 @@ use sql_types::{CastContext, Datum, PgType, Special, cast, cast_context};
 
 use super::registry::{Body, Call, Registry};
 use super::specials::division_by_zero;
-use relations::{area, bounds, closest, closest_to_straight, contains, crossing, distance, intersects, is_same, length, slope};
+use relations::{
+    area, bounds, closest, closest_to_straight, contains, crossing, distance, intersects, is_same, length, slope,
+};
 
 type Result<T = Datum> = std::result::Result<T, SqlError>;
 
@@ -93,7 +95,8 @@ fn constructors(r: &mut Registry) {
 }
 
 fn measures(r: &mut Registry) {
-    for (name, ty) in [("box_center", Box), ("circle_center", Circle), ("lseg_center", Lseg), ("poly_center", Polygon)] {
+    for (name, ty) in [("box_center", Box), ("circle_center", Circle), ("lseg_center", Lseg), ("poly_center", Polygon)]
+    {
         r.strict(name, &[ty], POINT, converted);
     }
     for (name, types) in [("center", &[Box, Circle][..]), ("@@", &[Box, Circle, Lseg, Polygon])] {

@@ -20,7 +20,7 @@ const NEWER_METHODS: &str = "bigint boolean decimal integer number string date t
 
 pub struct Path {
     pub is_lax: bool,
-    /// Its text has a method or a notation of numbers that PostgreSQL 15 lacks.
+    /// Its text has a method, an escape or a notation of numbers that cluster version 5 lacks.
     pub has_newer_syntax: bool,
     pub expression: Expression,
 }
@@ -323,28 +323,52 @@ impl<'a> Parser<'a> {
 
     fn string(&mut self) -> Result<String, SqlError> {
         self.expect("\"")?;
+        let value = self.escaped_while(|c| c != '"')?;
+        self.rest = self.rest.strip_prefix('"').ok_or_else(|| self.unexpected())?;
+        Ok(value)
+    }
+
+    /// Reads escapes, and the characters that `belongs` accepts.
+    fn escaped_while(&mut self, belongs: fn(char) -> bool) -> Result<String, SqlError> {
         // It is rewritten as JSON writes strings, which has fewer escapes.
-        let (mut quoted, mut chars) = (String::from('"'), self.rest.chars());
-        loop {
-            match chars.next().ok_or_else(|| self.unexpected())? {
-                '"' => break,
-                '\\' => match chars.next().ok_or_else(|| self.unexpected())? {
-                    'u' if chars.as_str().starts_with('{') => {
-                        return Err(SqlError::unsupported("the escape \\u{…} in a JSON path"));
-                    }
-                    'v' => quoted.push_str("\\u000b"),
-                    'x' => quoted.push_str("\\u00"),
-                    known @ ('"' | '\\' | 'b' | 'f' | 'n' | 'r' | 't' | 'u') => quoted.extend(['\\', known]),
-                    other => quoted.push(other),
-                },
+        let mut quoted = String::from('"');
+        while let Some(next) = self.rest.chars().next().filter(|next| *next == '\\' || belongs(*next)) {
+            self.rest = &self.rest[next.len_utf8()..];
+            match next {
+                '\\' => quoted += &self.escape()?,
                 control @ ..' ' => quoted += &format!("\\u{:04x}", u32::from(control)),
                 other => quoted.push(other),
             }
         }
-        let value = json::unescape(&(quoted + "\""))
-            .map_err(|error| if error.code == code::INVALID_TEXT_REPRESENTATION { self.unexpected() } else { error })?;
-        self.rest = chars.as_str();
-        Ok(value)
+        json::unescape(&(quoted + "\""))
+    }
+
+    /// Reads the text after a backslash, and returns it in JSON's notation.
+    fn escape(&mut self) -> Result<String, SqlError> {
+        let mut chars = self.rest.chars();
+        let (letter, after) = (chars.next().ok_or_else(|| self.unexpected())?, chars.as_str());
+        let (digits, rest) = match letter {
+            'u' if let Some(braced) = after.strip_prefix('{') => {
+                self.has_newer_syntax = true;
+                braced.split_once('}').filter(|(digits, _)| digits.len() <= 6)
+            }
+            'u' => after.split_at_checked(4),
+            'x' => after.split_at_checked(2),
+            'v' => Some(("b", after)),
+            _ => {
+                self.rest = after;
+                return Ok(if "\"\\bfnrt".contains(letter) { format!("\\{letter}") } else { letter.to_string() });
+            }
+        }
+        .filter(|(digits, _)| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .ok_or_else(|| self.unexpected())?;
+
+        let point = u32::from_str_radix(digits, 16).map_err(|_| self.unexpected())?;
+        self.rest = rest;
+        match point {
+            ..=0xffff => Ok(format!("\\u{point:04x}")),
+            _ => char::from_u32(point).map(String::from).ok_or_else(|| self.unexpected()),
+        }
     }
 
     fn step(&mut self) -> Result<Option<Step>, SqlError> {
@@ -389,6 +413,10 @@ impl<'a> Parser<'a> {
         }
         self.rest = self.rest.trim_ascii_start();
         let name = self.take_while(is_of_name);
+        if self.rest.starts_with('\\') && !name.starts_with(|c: char| c.is_ascii_digit()) {
+            self.has_newer_syntax = true;
+            return Ok(Step::Member(name.to_owned() + &self.escaped_while(is_of_name)?));
+        }
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
             return if name.is_empty() { self.string().map(Step::Member) } else { Err(self.unexpected()) };
         }

@@ -103,7 +103,9 @@ impl ExprBuilder<'_> {
                 Ok(Expr::new(Op::Effect(Effect::Transaction(TransactionFunction::Age)), args, PgType::Int4))
             }
             ("xmltable", _) => self.xml_table(args),
-            ("timestamptz", [day, time]) if matches!([day.ty.base, time.ty.base], [PgType::Date, PgType::Time | PgType::TimeTz]) => {
+            ("timestamptz", [day, time])
+                if matches!([day.ty.base, time.ty.base], [PgType::Date, PgType::Time | PgType::TimeTz]) =>
+            {
                 let sum = self.operator("+", args.remove(0), args.remove(0))?;
                 self.coerce(sum, PgType::TimestampTz)
             }
