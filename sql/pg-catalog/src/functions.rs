@@ -43,7 +43,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::InputIsValid => return Ok(Datum::Bool(input::error(context, arguments)?.is_none())),
         PrintFunction::InputError => return row(function, input::error_fields(input::error(context, arguments)?)),
         PrintFunction::TypeModifier => return input::type_modifier(context, &arguments[0]),
-        PrintFunction::Expression => arguments[0].as_str().map(|plain| expression(context, plain, second, style)),
+        PrintFunction::Expression => checked_expression(context, arguments[0].as_str(), second, style)?,
         PrintFunction::Index => index(context, id, second, style),
         PrintFunction::Constraint => constraint::definition(context, id, style),
         PrintFunction::Statistics => statistics::definition(context, id),
@@ -95,6 +95,17 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }),
     }))
+}
+
+/// `pg_get_expr`.
+fn checked_expression(
+    context: &Context,
+    plain: Option<&str>,
+    table_id: u32,
+    style: Style,
+) -> Result<Option<String>, SqlError> {
+    crate::dump_losses::check_expression(context, plain, table_id)?;
+    Ok(plain.map(|plain| expression(context, plain, table_id, style)))
 }
 
 /// The result of a function that returns a row.
