@@ -37,6 +37,7 @@ mod variables;
 
 pub use binder::{Binder, ProcedureCall, Query, Site, Source, is_expression, stored_statements};
 pub use expressions::ExprBuilder;
+pub use expressions::array::Bracket;
 pub use expressions::call::is_built_in;
 pub use expressions::columns::{Clause, ColumnInfo, Output};
 pub use expressions::relation_read::RelationRead;

@@ -121,8 +121,8 @@ pub enum Action {
     Block(Box<Block>),
     /// `NULL`.
     Nothing,
-    /// `target[subscript]… := value`.
-    Assign { target: Target, subscripts: Vec<Sql>, value: Sql },
+    /// `target path := value`. The path, if there is one, begins with a subscript.
+    Assign { target: Target, path: Vec<Access>, value: Sql },
     /// IF or CASE. A CASE without ELSE has no `otherwise`.
     Choose { operand: Option<Sql>, branches: Vec<(Sql, Vec<Step>)>, otherwise: Option<Vec<Step>> },
     /// `[<<label>>] iteration LOOP steps END LOOP`.
@@ -153,6 +153,17 @@ pub enum Action {
 
 /// The parts of the name of a variable, or of one of its fields.
 pub type Target = Vec<String>;
+
+/// A step from a value to one of its parts.
+#[derive(Debug)]
+pub enum Access {
+    /// `[index]`.
+    Index(Sql),
+    /// `[[lower]:[upper]]`.
+    Slice([Option<Sql>; 2]),
+    /// `.name`.
+    Field(String),
+}
 
 /// Where a statement of SQL comes from.
 #[derive(Debug)]

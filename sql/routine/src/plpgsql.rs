@@ -4,6 +4,7 @@ mod assignment;
 mod checks;
 mod cursors;
 mod errors;
+mod parts;
 mod rows;
 mod transaction;
 
@@ -95,6 +96,10 @@ pub(crate) async fn run_routine<H: Host>(
         let variable = interpreter.frame.declare(Some(&routine.name), &parameter.name, ty.clone(), value);
         interpreter.frame.number(variable, number);
         interpreter.outputs.extend(parameter.mode.is_output().then_some(variable));
+    }
+
+    if routine.result.pg_type().is_polymorphic() && interpreter.outputs.is_empty() {
+        interpreter.frame.declare(None, "$0", call.result.clone(), Datum::Null);
     }
     interpreter.run().await
 }
@@ -371,7 +376,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
     /// Executes a step that needs only one simple expression. Otherwise returns `None`, having done nothing.
     fn step_now(&mut self, action: &'a Action) -> Result<Option<Flow<'a>>, SqlError> {
         Ok(match action {
-            Action::Assign { target, subscripts, value } if subscripts.is_empty() => {
+            Action::Assign { target, path, value } if path.is_empty() => {
                 self.assign_now(target, *value)?.then_some(Flow::Next)
             }
             Action::Leave { is_exit, label, condition } => self
@@ -408,7 +413,7 @@ impl<'a, H: Host> Interpreter<'a, H> {
             Action::Return(Some(value)) => return self.return_value(Some(*value), false).await.map(|()| Flow::Return),
             Action::ReturnNext(value) => self.return_value(*value, true).await?,
             Action::ReturnQuery(source) => Box::pin(self.return_query(source)).await?,
-            Action::Assign { target, subscripts, value } => self.assignment(target, subscripts, *value).await?,
+            Action::Assign { target, path, value } => self.assignment(target, path, *value).await?,
             Action::Perform(query) => Box::pin(self.perform(*query)).await?,
             Action::Run { source, into, is_strict } => Box::pin(self.run_sql(source, into, *is_strict)).await?,
             Action::Raise(raise) => Box::pin(self.raise(raise)).await?,

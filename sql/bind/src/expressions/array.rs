@@ -17,14 +17,16 @@ struct Subscripts {
 
 /// One pair of brackets, with its values.
 #[derive(Clone)]
-pub(crate) enum Bracket {
+pub enum Bracket {
+    /// `[index]`.
     Index(Expr),
+    /// `[lower:upper]`, where either bound may be absent.
     Slice([Option<Expr>; 2]),
 }
 
 impl Bracket {
     /// Distributes the subscripts and bounds of a node among its brackets.
-    pub fn list(subscripts: &[Subscript], values: impl IntoIterator<Item = Expr>) -> Vec<Bracket> {
+    pub(crate) fn list(subscripts: &[Subscript], values: impl IntoIterator<Item = Expr>) -> Vec<Bracket> {
         let mut values = values.into_iter();
         let bracket = |subscript: &Subscript| match *subscript {
             Subscript::Index => values.next().map(Bracket::Index),
@@ -55,7 +57,7 @@ impl ExprBuilder<'_> {
     }
 
     /// A value with the subscripts that follow it.
-    pub(crate) fn subscripted(&mut self, value: Expr, chain: Vec<Bracket>) -> Result<Expr> {
+    pub fn subscripted(&mut self, value: Expr, chain: Vec<Bracket>) -> Result<Expr> {
         if value.ty.base == PgType::Hstore {
             let key = self.hstore_subscript(chain)?;
             return self.call("->", vec![value, key]);
@@ -80,7 +82,7 @@ impl ExprBuilder<'_> {
     }
 
     /// `before`, a value of type `ty`, after `name[…] = value`. Its domains are not checked.
-    pub(super) fn with_subscripted(
+    pub fn with_subscripted(
         &mut self,
         [before, value]: [Expr; 2],
         ty: &Type,

@@ -10,7 +10,7 @@ use super::{Grammar, Result};
 use crate::cursor_statement::CursorOptions;
 use crate::lexer::{END, STRING};
 use crate::plpgsql::{
-    Action, Block, CASE_OPERAND, Declaration, Iteration, NameConflict, Program, Raise, Source, Sql, Step, Target,
+    Access, Action, Block, CASE_OPERAND, Declaration, Iteration, NameConflict, Program, Raise, Source, Sql, Step, Target,
 };
 
 /// How deep statements may nest.
@@ -243,15 +243,22 @@ impl<'g> Grammar<'g, '_> {
     }
 
     fn assignment_to_variable(&mut self, body: &mut Body) -> Result<Action> {
-        let (target, mut subscripts) = (self.target()?, Vec::new());
-        while self.take("[") {
-            subscripts.push(self.value(&["]", ":"], body)?);
-            self.refuse(":", "assigning to a slice in PL/pgSQL")?;
-            self.expect("]")?;
+        let (target, mut path) = (self.target()?, Vec::new());
+        while let Some(is_field) = self.choose([(".", true), ("[", false)]) {
+            path.push(if is_field { Access::Field(self.folded()?) } else { self.subscript_of_target(body)? });
         }
-        self.refuse(".", "assigning to a field of an element in PL/pgSQL")?;
         self.one_of([(":=", ()), ("=", ())])?;
-        Ok(Action::Assign { target, subscripts, value: self.value(&[], body)? })
+        Ok(Action::Assign { target, path, value: self.value(&[], body)? })
+    }
+
+    /// `index]` or `[lower]:[upper]]`.
+    fn subscript_of_target(&mut self, body: &mut Body) -> Result<Access> {
+        let lower = (!self.at(":")).then(|| self.value(&["]", ":"], body)).transpose()?;
+        let access = match (lower, self.take(":")) {
+            (Some(index), false) => Access::Index(index),
+            _ => Access::Slice([lower, (!self.at("]")).then(|| self.value(&["]"], body)).transpose()?]),
+        };
+        self.expect("]").map(|()| access)
     }
 
     /// IF or CASE.

@@ -9,7 +9,7 @@ use shortcuts::Shortcut;
 use sql_bind::tree::Expr;
 use sql_catalog::pg_catalog::Context;
 use sql_error::SqlError;
-use sql_parser::plpgsql::{Action, Sql, Step, Target};
+use sql_parser::plpgsql::{Access, Action, Sql, Step, Target};
 use sql_types::{Datum, PgType, Type};
 
 use super::Interpreter;
@@ -50,7 +50,7 @@ impl<H: Host> Interpreter<'_, H> {
     /// Has no effect unless it returns true.
     fn integer_step(&mut self, action: &Action) -> Option<bool> {
         match action {
-            Action::Assign { target, subscripts, value } if subscripts.is_empty() => {
+            Action::Assign { target, path, value } if path.is_empty() => {
                 let (variable, _) = *self.body.targets[*value].get().filter(|(_, parts)| *parts == target.len())?;
                 let value = self.evaluator.bound(*value, &self.frame)?.try_integer(&[], self.frame.values())?;
                 Some(self.frame.set_integer(variable, value))
@@ -223,32 +223,28 @@ impl<H: Host> Interpreter<'_, H> {
         }
     }
 
-    pub(super) async fn assignment(&mut self, target: &Target, subscripts: &[Sql], sql: Sql) -> Result<(), SqlError> {
-        if subscripts.is_empty() && Box::pin(self.append_in_place(target, sql)).await? {
+    pub(super) async fn assignment(&mut self, target: &Target, path: &[Access], sql: Sql) -> Result<(), SqlError> {
+        if path.is_empty() && Box::pin(self.append_in_place(target, sql)).await? {
             return Ok(());
         }
 
         let value = self.value(sql).await?;
         let place = self.target(target, sql)?;
-        if subscripts.is_empty() {
+        if path.is_empty() {
             return self.assign_checked(&place, value).await;
         }
 
-        if let (PgType::Hstore, [key]) = (place.ty.base, subscripts) {
-            let key = self.value_as(*key, PgType::Text).await?;
-            let value = self.checked(value, &Type::from(PgType::Text)).await?;
-            return self.assign_key(&place, key, value);
-        }
+        let element = place.ty.base.element().filter(|_| path.iter().all(|access| matches!(access, Access::Index(_))));
+        let Some(element) = element else { return Box::pin(self.assign_part(&place, path, value)).await };
 
-        let mut indexes = Vec::with_capacity(subscripts.len());
-        for subscript in subscripts {
-            indexes.push(self.value_as(*subscript, PgType::Int4).await?);
+        let mut indexes = Vec::with_capacity(path.len());
+        for access in path {
+            if let Access::Index(index) = access {
+                indexes.push(self.value_as(*index, PgType::Int4).await?);
+            }
         }
-        let value = match place.ty.base.element() {
-            Some(element) => self.checked(value, &Type::from(element)).await?,
-            None => value,
-        };
-        self.assign_element(&place, &indexes, value)
+        let value = self.checked(value, &Type::from(element)).await?;
+        self.assign_element(&place, &indexes, value).await
     }
 
     /// Executes `array := array || element` without copying the array. Returns false for other assignments.
@@ -263,32 +259,19 @@ impl<H: Host> Interpreter<'_, H> {
 
         let ty = element.ty.clone();
         match local::evaluate(self.host, self.invoke, (simple, element), context, &self.frame).await? {
-            Some(value) => self.assign_element(&place, &[next], (value, ty)).map(|()| true),
+            Some(value) => self.assign_element(&place, &[next], (value, ty)).await.map(|()| true),
             None => Ok(false),
         }
     }
 
-    /// `map[key] := value` for an hstore.
-    fn assign_key(&mut self, place: &Place, key: Datum, (value, ty): (Datum, Type)) -> Result<(), SqlError> {
-        let context = self.host.context();
-        let args = vec![
-            Expr::constant(self.frame.read(&context, place)?, PgType::Hstore),
-            Expr::constant(key, PgType::Text),
-            Expr::constant(convert(&context, value, &ty, &PgType::Text.into())?, PgType::Text),
-        ];
-        let map = evaluate(&context, |binder| binder.exprs.call("hstore_subscript_assign", args))?;
-        self.assign(place, (map, PgType::Hstore.into()))
-    }
-
-    fn assign_element(
+    /// REQUIRES: the place holds an array.
+    async fn assign_element(
         &mut self,
         place: &Place,
         subscripts: &[Datum],
         (value, ty): (Datum, Type),
     ) -> Result<(), SqlError> {
-        let no_array =
-            || SqlError::unsupported(format!("assigning by a subscript to a variable of type {}", place.ty.base));
-        let element = Type::new(place.ty.base.element().ok_or_else(no_array)?, place.ty.typmod);
+        let element = Type::new(place.ty.base.element().expect("the place holds an array"), place.ty.typmod);
         let mut value = convert(&self.context(), value, &ty, &element)?;
         if self.frame.is_plain_array(&self.context(), place) {
             match self.frame.set_element(self.host.state().memory, place.variable, subscripts, value)? {
@@ -301,6 +284,7 @@ impl<H: Host> Interpreter<'_, H> {
         let mut args =
             vec![Expr::constant(self.frame.read(&context, place)?, place.ty.base), Expr::constant(value, element)];
         args.extend(subscripts.iter().map(|subscript| Expr::constant(subscript.clone(), PgType::Int4)));
-        self.assign(place, (evaluate(&context, |binder| binder.exprs.call("[]=", args))?, place.ty.base.into()))
+        let array = evaluate(&context, |binder| binder.exprs.call("[]=", args))?;
+        Box::pin(self.assign_checked(place, (array, place.ty.base.into()))).await
     }
 }

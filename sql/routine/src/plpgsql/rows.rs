@@ -14,7 +14,7 @@ use super::cursors::OpenCursor;
 use crate::host::Host;
 use crate::result::{Fetch, StatementResult};
 use crate::statements;
-use crate::values::{fields_of_type, is_one_value, row_to_value, without_routine_checks};
+use crate::values::{convert, fields_of_type, has_routine_checks, is_one_value, row_to_value, without_routine_checks};
 
 /// PostgreSQL's batch sizes for a FOR loop. They are observable if the query has side effects.
 const FIRST_BATCH_ROWS: usize = 10;
@@ -151,10 +151,24 @@ impl<'a, H: Host> Interpreter<'a, H> {
         let (fields, result) = self.query(source, Fetch::All).await?;
         let context = self.host.context();
         self.set_row_count(result.rows.len() as u64);
-        result
-            .rows
-            .into_iter()
-            .try_for_each(|row| self.returned.push(vec![row_to_value(&context, row, &fields, &self.result)?]))
+
+        let ty = self.result.clone();
+        let columns = fields_of_type(&context, &ty).unwrap_or_default();
+        let calls_routines = columns.iter().map(|field| &field.ty).chain([&ty]).any(|ty| has_routine_checks(&context, ty));
+        for mut row in result.rows {
+            let value = if calls_routines {
+                let value = match is_one_value(&context, &fields, &ty) {
+                    true => (row.swap_remove(0), fields[0].ty.clone()),
+                    false => (Datum::record(fields.clone(), row)?, PgType::Record.into()),
+                };
+                let (value, checked_type) = self.checked(value, &ty).await?;
+                convert(&context, value, &checked_type, &ty)?
+            } else {
+                row_to_value(&context, row, &fields, &ty)?
+            };
+            self.returned.push(vec![value])?;
+        }
+        Ok(())
     }
 
     /// Runs a SQL statement or EXECUTE, and assigns its INTO targets.
