@@ -26,3 +26,13 @@ pub(crate) fn row_fields(row: &ast::Expr) -> Option<Vec<&ast::Expr>> {
 pub(crate) fn is_default(expr: &ast::Expr) -> bool {
     matches!(expr, ast::Expr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
 }
+
+/// Whether this is `t.*` or `(row).*`.
+pub(super) fn is_star(syntax: &ast::Expr) -> bool {
+    match syntax {
+        ast::Expr::CompoundFieldAccess { access_chain, .. } => {
+            matches!(access_chain.last(), Some(ast::AccessExpr::Dot(ast::Expr::Wildcard(_))))
+        }
+        other => matches!(other, ast::Expr::QualifiedWildcard(..)),
+    }
+}

@@ -283,7 +283,7 @@ impl<'a> Resolver<'a> {
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
                     fields.extend(self.qualified_star(name)?.into_iter().map(|(_, value)| value));
                 }
-                other => fields.push(self.expression(positional(other)?)?),
+                other => fields.extend(self.value_list([positional(other)?])?),
             }
         }
         self.operation(NodeKind::Row, fields)

@@ -54,7 +54,7 @@ impl<'a> Resolver<'a> {
             }
             Ast::Function(function) => self.function(function),
             Ast::Array(array) if array.named => self.array(&array.elem, None),
-            Ast::Tuple(fields) => self.apply(NodeKind::Row, fields),
+            Ast::Tuple(fields) => self.value_list(fields).and_then(|fields| self.operation(NodeKind::Row, fields)),
             Ast::Subquery(query) => self.subquery(SubqueryKind::Scalar, query),
             other => self.predicate(other),
         })

@@ -40,6 +40,34 @@ impl<'a> Resolver<'a> {
         Ok(value)
     }
 
+    /// The fields that `t.*` or `(row).*` stands for in a list of values. `None` for other syntax.
+    pub(super) fn expanded(&mut self, syntax: &'a Ast) -> Result<Option<Vec<Value>>> {
+        let fields = match syntax {
+            Ast::QualifiedWildcard(name, _) => self.qualified_star(name)?,
+            Ast::CompoundFieldAccess { root, access_chain }
+                if let [chain @ .., AccessExpr::Dot(Ast::Wildcard(_))] = &access_chain[..] =>
+            {
+                self.require_types()?;
+                let row = self.indirection(root, chain)?;
+                self.all_fields(&row)?
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(fields.into_iter().map(|(_, value)| value).collect()))
+    }
+
+    /// The entries of VALUES or of a row constructor.
+    pub(super) fn value_list(&mut self, entries: impl IntoIterator<Item = &'a Ast>) -> Result<Vec<Value>> {
+        let mut values = Vec::new();
+        for entry in entries {
+            match self.expanded(entry)? {
+                Some(fields) => values.extend(fields),
+                None => values.push(self.expression(entry)?),
+            }
+        }
+        Ok(values)
+    }
+
     /// `(value).name`.
     fn selected_field(&mut self, row: Value, name: &str) -> Result<Value> {
         self.require_types()?;

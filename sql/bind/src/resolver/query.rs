@@ -134,19 +134,7 @@ impl<'a> Resolver<'a> {
     }
 
     fn values(&mut self, syntax: &'a ast::Values) -> Result<(Query, Vec<Output>)> {
-        let mut rows = Vec::with_capacity(syntax.rows.len());
-        for row in &syntax.rows {
-            let mut values = Vec::with_capacity(row.len());
-            for value in row.iter() {
-                match value {
-                    Ast::QualifiedWildcard(name, _) => {
-                        values.extend(self.qualified_star(name)?.into_iter().map(|(_, value)| value));
-                    }
-                    other => values.push(self.expression(other)?),
-                }
-            }
-            rows.push(values);
-        }
+        let rows = syntax.rows.iter().map(|row| self.value_list(row.iter())).collect::<Result<Vec<_>>>()?;
 
         let width = rows.first().map_or(0, Vec::len);
         if rows.iter().any(|row| row.len() != width) {

@@ -13,11 +13,11 @@ use sql_parser::dml;
 use sql_types::{Datum, PgType, Type};
 use sqlparser::ast::{self, AccessExpr, Expr as Ast, SetExpr};
 
-use super::assigned_value::{is_default, row_fields};
+use super::assigned_value::{is_default, is_star, row_fields};
 use super::query::is_bare;
 use super::scope::Item;
 use super::{Resolver, Rows, Value, opaque};
-use crate::errors::{Result, fail, missing, missing_constraint};
+use crate::errors::{Result, fail, missing, missing_constraint, refuse_any};
 use crate::expressions::columns::Output;
 use crate::names::{find_column, find_target, name_parts, normalize};
 use crate::tree::Expr;
@@ -220,9 +220,7 @@ impl<'a> Resolver<'a> {
             let mut values = Vec::with_capacity(row.len());
             for value in *row {
                 match value {
-                    Ast::QualifiedWildcard(name, _) => {
-                        values.extend(self.qualified_star(name)?.into_iter().map(|(_, value)| Some(value)))
-                    }
+                    _ if let Some(fields) = self.expanded(value)? => values.extend(fields.into_iter().map(Some)),
                     _ if is_default(value) => values.push(None),
                     _ => {
                         let value = self.expression(value)?;
@@ -292,13 +290,13 @@ impl<'a> Resolver<'a> {
         for dml::Assignment { targets, is_row, value } in list {
             let parts = targets.iter().map(|part| self.assigned_part(part, target)).collect::<Result<Vec<_>>>()?;
             match (if *is_row { row_fields(value) } else { Some(vec![value]) }, value) {
-                (Some(values), _) if values.len() == parts.len() => {
+                (Some(values), _) if values.len() == parts.len() && !(*is_row && values.iter().any(|value| is_star(value))) => {
                     for (Assigned { node, ty }, value) in parts.into_iter().zip(values) {
                         let value = (!is_default(value)).then(|| self.expression_as(value, ty)).transpose()?;
                         clauses.push(SetClause::Column(node, value));
                     }
                 }
-                (Some(_), _) => return Err(mismatch()),
+                (Some(values), _) if !values.iter().any(|value| is_star(value)) => return Err(mismatch()),
                 (None, Ast::Subquery(query)) => {
                     let Rows { id, outputs } = self.typed_query(query)?;
                     if outputs.len() != parts.len() {
@@ -311,7 +309,15 @@ impl<'a> Resolver<'a> {
                     clauses.push(SetClause::Row(parts.iter().map(|part| part.node).collect(), id));
                 }
                 _ => {
-                    return Err(SqlError::unsupported("a source for several columns that is no subquery and no ROW()"));
+                    let row = self.expression(value)?.node;
+                    let is_other = self.tree[row].kind != NodeKind::Row;
+                    refuse_any(&[(is_other, "a source for several columns that is no subquery and no ROW()")])?;
+
+                    let values = self.tree[row].args.clone();
+                    if values.len() != parts.len() {
+                        return Err(mismatch());
+                    }
+                    clauses.extend(parts.iter().zip(values).map(|(part, value)| SetClause::Column(part.node, Some(value))));
                 }
             }
         }
