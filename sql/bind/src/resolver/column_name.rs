@@ -61,6 +61,7 @@ fn named_by_kind(expr: &Expr) -> Option<String> {
             return None;
         }
         Expr::Function(function) => last_part(&function.name),
+        Expr::QualifiedWildcard(name, _) => last_part(name),
         Expr::Exists { negated: false, .. } => "exists".to_owned(),
         Expr::Extract { .. } => "extract".to_owned(),
         Expr::Substring { .. } => "substring".to_owned(),
@@ -86,7 +87,17 @@ fn type_name(data_type: &DataType) -> String {
 }
 
 fn first_column(query: &Query) -> Option<String> {
-    let SetExpr::Select(select) = &*query.body else { return None };
+    let mut body = &*query.body;
+    let select = loop {
+        body = match body {
+            SetExpr::Select(select) => break select,
+            SetExpr::Query(inner) => &inner.body,
+            SetExpr::SetOperation { left, .. } => left,
+            SetExpr::Values(_) => return Some("column1".to_owned()),
+            _ => return None,
+        };
+    };
+
     match select.projection.first()? {
         SelectItem::UnnamedExpr(expr) => strong_name(expr),
         SelectItem::ExprWithAlias { alias, .. } => Some(normalize(alias)),
