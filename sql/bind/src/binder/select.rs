@@ -4,7 +4,8 @@
 //!   FROM ─▶ WHERE ─▶ GROUP BY ─▶ HAVING ─▶ windows ─▶ set-returning functions ─▶ DISTINCT ─▶ ORDER BY ─▶ LIMIT ─▶ locks ─▶ outputs
 //! ```
 //!
-//! Set-returning functions come behind ORDER BY and DISTINCT ON where these use none of them, as in PostgreSQL.
+//! Set-returning functions come behind ORDER BY and DISTINCT ON where these use none of them, as in PostgreSQL. Those
+//! in the keys of GROUP BY or of a window come before it.
 
 use std::sync::Arc;
 
@@ -52,6 +53,11 @@ impl Binder<'_> {
             exprs.chain(calls).try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
             rel = self.aggregate(rel, grouping)?.filter(having);
         }
+        if !sets.is_empty() {
+            let used = windows.iter_mut().flat_map(|(_, call)| call.exprs()).flat_map(|expr| expr.columns()).collect();
+            rel = expand(rel, take_used(&mut sets, used));
+        }
+
         let (before, behind) = if ordering.depends_on(&sets) { (sets, Vec::new()) } else { (Vec::new(), sets) };
         let rel = expand(self.windows(rel, windows), before);
         let Query { rel, mut outputs } =

@@ -24,9 +24,11 @@ impl Binder<'_> {
             return fail(code::WINDOWING_ERROR, format!("window functions are not allowed in {}", clause.name()));
         }
 
+        // Unlike the arguments, these may call set-returning functions.
+        let partition = self.expressions(tree, &window.partition_by)?;
+        let order = self.sort_values(tree, &window.order_by)?;
+
         self.in_clause(Clause::Grouped("window function calls"), |binder| {
-            let partition = binder.expressions(tree, &window.partition_by)?;
-            let order = binder.sort_values(tree, &window.order_by)?;
             let mut offsets = [None, None];
             if let Some(frame) = window.frame {
                 for (offset, id) in offsets.iter_mut().zip(frame.offsets()) {
