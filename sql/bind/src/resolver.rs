@@ -37,6 +37,7 @@ mod sql_json;
 mod store;
 mod subquery;
 mod table_function;
+mod user_equality;
 mod user_operator;
 mod window;
 mod with;

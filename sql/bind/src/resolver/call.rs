@@ -175,6 +175,12 @@ impl<'a> Resolver<'a> {
         };
         let is_null_if = matches!(&call.callee, Callee::BuiltIn(name) if name == "nullif");
 
+        if let ([value, other], true) = (&args[..], is_null_if)
+            && let Some(result) = self.user_null_if(value, other)?
+        {
+            return Ok(result);
+        }
+
         let value = self.add(NodeKind::Call(Box::new(call)), args, ty, |exprs, _, node, mut args| {
             let NodeKind::Call(call) = &node.kind else { unreachable!("a call was added") };
             if let Callee::BuiltIn(name) | Callee::Extension(_, name) = &call.callee

@@ -91,7 +91,8 @@ impl<'a> Resolver<'a> {
             Ast::IsUnknown(value) => (NodeKind::Is(Test::Unknown), value),
             Ast::IsNotUnknown(value) => (NodeKind::IsNot(Test::Unknown), value),
             Ast::IsDistinctFrom(left, right) | Ast::IsNotDistinctFrom(left, right) => {
-                let test = self.apply(NodeKind::Distinct, [&**left, right])?;
+                let (left, right) = (self.expression(left)?, self.expression(right)?);
+                let test = self.distinct(left, right)?;
                 return self.not_if(matches!(syntax, Ast::IsNotDistinctFrom(..)), test);
             }
             Ast::Between { expr, negated, low, high } => return self.between([expr, low, high], *negated, false),

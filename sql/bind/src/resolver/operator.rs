@@ -142,7 +142,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// A value for another use. An untyped literal may be read as another type there, so it is copied.
-    fn repeat(&mut self, value: &Value) -> Value {
+    pub(super) fn repeat(&mut self, value: &Value) -> Value {
         match self.is_untyped_literal(value) {
             true => self.add_built(self.tree[value.node].kind.clone(), Vec::new(), value.expr.clone()),
             false => value.clone(),
