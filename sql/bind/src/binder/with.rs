@@ -12,7 +12,6 @@ use super::item::Item;
 use super::query::Query;
 use crate::errors::{Result, misplaced_recursion};
 use crate::expressions::collation::COLLATION_MISMATCH;
-use crate::expressions::columns::Output;
 use crate::resolver::binding_order;
 use crate::tree::{ColumnId, Cte, CteBody, Expr, JoinKind, Node, Op, Rel, SetKind, Traits};
 

@@ -98,8 +98,11 @@ impl Resolver<'_> {
             return fail(code::SYNTAX_ERROR, "positional argument cannot follow named argument");
         }
 
-        let mut names = call.argument_names.iter().enumerate().filter_map(|(index, name)| Some((index, name.as_ref()?)));
-        if let Some((_, name)) = names.find(|(index, name)| call.argument_names[..*index].iter().flatten().any(|own| own == *name)) {
+        let mut names =
+            call.argument_names.iter().enumerate().filter_map(|(index, name)| Some((index, name.as_ref()?)));
+        if let Some((_, name)) =
+            names.find(|(index, name)| call.argument_names[..*index].iter().flatten().any(|own| own == *name))
+        {
             return fail(code::SYNTAX_ERROR, format!("argument name \"{name}\" used more than once"));
         }
 

@@ -290,7 +290,9 @@ impl<'a> Resolver<'a> {
         for dml::Assignment { targets, is_row, value } in list {
             let parts = targets.iter().map(|part| self.assigned_part(part, target)).collect::<Result<Vec<_>>>()?;
             match (if *is_row { row_fields(value) } else { Some(vec![value]) }, value) {
-                (Some(values), _) if values.len() == parts.len() && !(*is_row && values.iter().any(|value| is_star(value))) => {
+                (Some(values), _)
+                    if values.len() == parts.len() && !(*is_row && values.iter().any(|value| is_star(value))) =>
+                {
                     for (Assigned { node, ty }, value) in parts.into_iter().zip(values) {
                         let value = (!is_default(value)).then(|| self.expression_as(value, ty)).transpose()?;
                         clauses.push(SetClause::Column(node, value));
@@ -317,7 +319,9 @@ impl<'a> Resolver<'a> {
                     if values.len() != parts.len() {
                         return Err(mismatch());
                     }
-                    clauses.extend(parts.iter().zip(values).map(|(part, value)| SetClause::Column(part.node, Some(value))));
+                    clauses.extend(
+                        parts.iter().zip(values).map(|(part, value)| SetClause::Column(part.node, Some(value))),
+                    );
                 }
             }
         }

@@ -10,7 +10,8 @@ use super::{Grammar, Result};
 use crate::cursor_statement::CursorOptions;
 use crate::lexer::{END, STRING};
 use crate::plpgsql::{
-    Access, Action, Block, CASE_OPERAND, Declaration, Iteration, NameConflict, Program, Raise, Source, Sql, Step, Target,
+    Access, Action, Block, CASE_OPERAND, Declaration, Iteration, NameConflict, Program, Raise, Source, Sql, Step,
+    Target,
 };
 
 /// How deep statements may nest.

@@ -90,7 +90,9 @@ impl Position {
             (Position::Subscripts(brackets), _) => {
                 let mut part_type = ty.clone();
                 let part = evaluate(context, |binder| {
-                    let part = binder.exprs.subscripted(Expr::constant(container.clone(), without_domain(ty)), brackets.clone())?;
+                    let part = binder
+                        .exprs
+                        .subscripted(Expr::constant(container.clone(), without_domain(ty)), brackets.clone())?;
                     part_type = part.ty.clone();
                     Ok(part)
                 })?;
@@ -108,12 +110,14 @@ impl Position {
     ) -> Result<Datum, SqlError> {
         match self {
             Position::Field(fields, at) => {
-                let mut values = if let Datum::Record(row) = container { row.values } else { vec![Datum::Null; fields.len()] };
+                let mut values =
+                    if let Datum::Record(row) = container { row.values } else { vec![Datum::Null; fields.len()] };
                 values[at] = part;
                 Datum::record(fields, values)
             }
             Position::Subscripts(brackets) => {
-                let values = [Expr::constant(container, without_domain(ty)), Expr::constant(part, without_domain(part_type))];
+                let values =
+                    [Expr::constant(container, without_domain(ty)), Expr::constant(part, without_domain(part_type))];
                 evaluate(context, |binder| binder.exprs.with_subscripted(values, ty, brackets, "variable"))
             }
         }
@@ -130,7 +134,10 @@ fn field_position(context: &Context, container: &Type, name: &str) -> Result<Pos
         return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
     };
     let Some(at) = fields.iter().position(|field| field.name == name) else {
-        let message = format!("cannot assign to field \"{name}\" because there is no such column in data type {}", container.base);
+        let message = format!(
+            "cannot assign to field \"{name}\" because there is no such column in data type {}",
+            container.base
+        );
         return Err(SqlError::new(code::UNDEFINED_COLUMN, message));
     };
     Ok(Position::Field(fields, at))

@@ -154,7 +154,8 @@ impl<'a, H: Host> Interpreter<'a, H> {
 
         let ty = self.result.clone();
         let columns = fields_of_type(&context, &ty).unwrap_or_default();
-        let calls_routines = columns.iter().map(|field| &field.ty).chain([&ty]).any(|ty| has_routine_checks(&context, ty));
+        let calls_routines =
+            columns.iter().map(|field| &field.ty).chain([&ty]).any(|ty| has_routine_checks(&context, ty));
         for mut row in result.rows {
             let value = if calls_routines {
                 let value = match is_one_value(&context, &fields, &ty) {
