@@ -69,6 +69,7 @@ impl ReleasedNames {
             ("min" | "max", [ty]) => *ty == PgType::Bytea || ty.is_row(),
             ("age", [ty]) => *ty == PgType::Xid,
             ("like_escape" | "overlay" | "reverse", [ty, ..]) => *ty == PgType::Bytea,
+            ("bit_and" | "bit_or" | "bit_xor", [ty]) => ty.category() == 'V',
             ("overlaps", [PgType::Time, ..]) => given.contains(&PgType::Interval),
             _ => false,
         };

@@ -103,6 +103,7 @@ impl AggregateFunction {
             (Kind::Sum | Kind::Average, [Interval | Time]) => (Some(Interval), Interval.into()),
             (Kind::Sum | Kind::Average, [PgType::PgVector]) => (None, given[0].into()),
             (Kind::Sum, [Float4 | PgType::Money]) | (Kind::Bits, [Int2 | Int4 | Int8]) => (None, given[0].into()),
+            (Kind::Bits, [PgType::Bit | PgType::Varbit]) => (Some(PgType::Bit), PgType::Bit.into()),
             (Kind::Spread, [Int2 | Int4 | Int8 | Numeric]) => (Some(Numeric), Numeric.into()),
             (Kind::Regression, [_, _]) if name == "regr_count" => (Some(Float8), Int8.into()),
             (Kind::Sum | Kind::Average | Kind::Spread, [_]) | (Kind::Regression, [_, _]) => {

@@ -61,7 +61,7 @@ fn joined(parts: &[&[bool]]) -> Result {
     Ok(Datum::Bits(parts.concat()))
 }
 
-fn bitwise(a: &[Datum], name: &str, combine: fn(bool, bool) -> bool) -> Result {
+pub(super) fn bitwise(a: &[Datum], name: &str, combine: fn(bool, bool) -> bool) -> Result {
     let (left, right) = (bits(&a[0]), bits(&a[1]));
     if left.len() != right.len() {
         return Err(SqlError::new("22026", format!("cannot {name} bit strings of different sizes")));

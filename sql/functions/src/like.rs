@@ -23,6 +23,13 @@ pub(super) fn register(r: &mut Registry) {
         let pattern = with_backslash(&characters(&a[0]), escape_of(&Datum::Text(characters(&a[1])))?);
         Ok(Datum::Bytea(pattern.chars().map(|c| c as u8).collect()))
     });
+    // Dumps of PostgreSQL 12 and older have this form of SIMILAR TO.
+    r.strict("similar_escape", &[Text, Text], Text, |_, a| match a {
+        [Datum::Null, _] => Ok(Datum::Null),
+        [pattern, Datum::Null] => similar(text(pattern), Some('\\')).map(Datum::Text),
+        _ => similar(text(&a[0]), escape_of(&a[1])?).map(Datum::Text),
+    })
+    .called_on_null();
     r.strict("similar_to_escape", &[Text], Text, |_, a| similar(text(&a[0]), Some('\\')).map(Datum::Text));
     r.strict("similar_to_escape", &[Text, Text], Text, |_, a| similar(text(&a[0]), escape_of(&a[1])?).map(Datum::Text));
 }

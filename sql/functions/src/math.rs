@@ -29,6 +29,11 @@ fn numeric(value: Numeric) -> Result<Datum, SqlError> {
     Ok(Datum::Numeric(value))
 }
 
+/// Rounding up can exceed the largest numeric. The addition reports that.
+fn rounded(value: &Datum, digits: i32) -> Result<Datum, SqlError> {
+    number(value).round(digits).add(&Numeric::zero()).map(Datum::Numeric)
+}
+
 fn double(value: f64) -> Result<Datum, SqlError> {
     Ok(Datum::Float8(value))
 }
@@ -72,9 +77,9 @@ fn rounding(r: &mut Registry) {
     }
     r.strict("floor", &[Number], Number, |_, a| numeric(number(&a[0]).floor()));
     r.strict("floor", &[Float8], Float8, |_, a| double(float(&a[0]).floor()));
-    r.strict("round", &[Number], Number, |_, a| numeric(number(&a[0]).round(0)));
+    r.strict("round", &[Number], Number, |_, a| rounded(&a[0], 0));
     r.strict("round", &[Float8], Float8, |_, a| double(float(&a[0]).round_ties_even()));
-    r.strict("round", &[Number, Int4], Number, |_, a| numeric(number(&a[0]).round(int(&a[1]) as i32)));
+    r.strict("round", &[Number, Int4], Number, |_, a| rounded(&a[0], int(&a[1]) as i32));
     r.strict("trunc", &[Number], Number, |_, a| numeric(number(&a[0]).trunc(0)));
     r.strict("trunc", &[Float8], Float8, |_, a| double(float(&a[0]).trunc()));
     r.strict("trunc", &[Number, Int4], Number, |_, a| numeric(number(&a[0]).trunc(int(&a[1]) as i32)));

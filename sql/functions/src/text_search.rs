@@ -96,6 +96,11 @@ fn operators(r: &mut Registry) {
     r.strict("!!", &[QUERY], QUERY, |_, a| Ok(give(TsQuery(query(&a[0])?.0.clone().map(Node::negated).transpose()?))));
     r.strict("@>", &[QUERY; 2], Bool, |_, a| Ok(has_words_of(query(&a[0])?, query(&a[1])?)));
     r.strict("<@", &[QUERY; 2], Bool, |_, a| Ok(has_words_of(query(&a[1])?, query(&a[0])?)));
+    r.strict("querytree", &[QUERY], Text, |call, a| {
+        let Some(root) = &query(&a[0])?.0 else { return Ok("".into()) };
+        let shown = |part| sql_types::to_text(&give(TsQuery(Some(part))), QUERY, -1, call.settings());
+        Ok(Datum::Text(indexable(root)?.map_or_else(|| "T".to_owned(), shown)))
+    });
     r.strict("numnode", &[QUERY], Int4, |_, a| Ok(Datum::Int4(query(&a[0])?.parts().count() as i32)));
 }
 
@@ -105,6 +110,19 @@ fn matches(vector: &TsVector, query: &TsQuery) -> Result<Datum, SqlError> {
 
 fn joined(both: &[Datum], operator: Operator) -> Result<Datum, SqlError> {
     query(&both[0])?.clone().joined(operator, query(&both[1])?.clone()).map(give)
+}
+
+/// The part of a query that an index can search for, which is without its negations.
+fn indexable(node: &Node) -> Result<Option<Node>, SqlError> {
+    use sql_types::tsquery::Kind;
+    match &node.kind {
+        Kind::Term(_) => Ok(Some(node.clone())),
+        Kind::Not(_) => Ok(None),
+        Kind::Pair(operator, both) => match (indexable(&both[0])?, indexable(&both[1])?) {
+            (Some(one), Some(other)) => one.joined(*operator, other).map(Some),
+            (one, other) => Ok(one.or(other).filter(|_| *operator != Operator::Or)),
+        },
+    }
 }
 
 fn has_words_of(one: &TsQuery, other: &TsQuery) -> Datum {

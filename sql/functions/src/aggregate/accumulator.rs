@@ -12,6 +12,7 @@ use sql_types::{
 
 use super::statistics::Statistics;
 use super::{AggregateFunction, Kind};
+use crate::bits::bitwise;
 use crate::ranges::union_of;
 use crate::specials::add_money;
 use crate::strings::bounded;
@@ -99,15 +100,7 @@ impl Accumulator {
             (Kind::RangeIntersection, common) => {
                 *common = Datum::range(function.result.base, range::intersection(common.spans(), args[0].spans()));
             }
-            (Kind::Bits, bits) => {
-                let (one, other) = (bits.as_i64().unwrap_or(0), args[0].as_i64().unwrap_or(0));
-                let combined = match function.name {
-                    "bit_and" => one & other,
-                    "bit_or" => one | other,
-                    _ => one ^ other,
-                };
-                *bits = integer_datum(combined, function.result.base)?;
-            }
+            (Kind::Bits, bits) => *bits = combine_bits(function, [std::mem::take(bits), args.swap_remove(0)])?,
             (Kind::Min | Kind::Max | Kind::AnyValue | Kind::Strings, _) => {}
         }
         Ok(())
@@ -226,6 +219,18 @@ impl Accumulator {
             (Kind::Strings, _) => bounded(value.heap_bytes()).map(|_| value),
             _ => Ok(value),
         }
+    }
+}
+
+/// A step of `bit_and`, `bit_or` or `bit_xor`.
+fn combine_bits(function: &AggregateFunction, pair: [Datum; 2]) -> Result<Datum, SqlError> {
+    match (function.name, pair[0].as_i64().zip(pair[1].as_i64())) {
+        ("bit_and", Some((one, other))) => integer_datum(one & other, function.result.base),
+        ("bit_or", Some((one, other))) => integer_datum(one | other, function.result.base),
+        (_, Some((one, other))) => integer_datum(one ^ other, function.result.base),
+        ("bit_and", None) => bitwise(&pair, "AND", |one, other| one & other),
+        ("bit_or", None) => bitwise(&pair, "OR", |one, other| one | other),
+        (_, None) => bitwise(&pair, "XOR", |one, other| one ^ other),
     }
 }
 
