@@ -24,6 +24,7 @@ pub(crate) fn follows_version_18(session: &SessionView) -> bool {
 pub(crate) fn clear_names(descriptor: &mut Descriptor) -> bool {
     match descriptor {
         Descriptor::Table(table) => table.columns.iter_mut().fold(false, |found, column| {
+            column.not_null.is_name_generated = false;
             found | column.not_null.name.take().is_some() | std::mem::take(&mut column.not_null.is_local)
         }),
         Descriptor::Type(TypeDescriptor { definition: TypeDefinition::Domain(domain), .. }) => {
@@ -35,7 +36,10 @@ pub(crate) fn clear_names(descriptor: &mut Descriptor) -> bool {
 
 /// Gives a column a copy of the constraint on an ancestor's column.
 pub(crate) fn inherit(own: &mut ColumnDescriptor, ancestor: &TableDescriptor, column_id: u32, is_valid: bool) {
-    own.not_null = NotNullOptions { name: ancestor.not_null_name(column_id), ..NotNullOptions::default() };
+    own.not_null = NotNullOptions::default();
+    if let Some(original) = ancestor.not_nulls().iter().find(|original| original.column.id == column_id) {
+        original.copy_name_to(&mut own.not_null);
+    }
     own.set_not_null(is_valid);
 }
 

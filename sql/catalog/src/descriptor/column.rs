@@ -154,6 +154,9 @@ pub struct NotNullOptions {
     /// `None` for the default name, which also applies while another constraint has this one.
     #[serde(rename = "name", default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// That name was once a default name, of this constraint or of the one that it was copied from.
+    #[serde(rename = "is_name_generated", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_name_generated: bool,
     /// Only new rows are checked, so the column is still `nullable`.
     #[serde(rename = "not_valid", default, skip_serializing_if = "std::ops::Not::not")]
     pub not_valid: bool,
@@ -172,6 +175,11 @@ impl NotNullOptions {
     /// Whether nothing needs to be stored.
     pub fn is_default(&self) -> bool {
         *self == NotNullOptions::default()
+    }
+
+    /// Whether a statement has named it.
+    pub fn has_given_name(&self) -> bool {
+        self.name.is_some() && !self.is_name_generated
     }
 
     /// Whether it means more than PostgreSQL 15's `attnotnull` can say.

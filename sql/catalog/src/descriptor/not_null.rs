@@ -87,8 +87,9 @@ impl TableDescriptor {
             if current.iter().any(|(id, name)| *id == former.id && *name != former.name)
                 && self.constraints().all(|(_, name, _)| name != former.name)
                 && let Some(column) = self.columns.iter_mut().find(|column| column.id == former.column.id)
+                && column.not_null.name.is_none()
             {
-                column.not_null.name.get_or_insert(former.name);
+                former.copy_name_to(&mut column.not_null);
             }
         }
     }
@@ -106,6 +107,17 @@ impl DomainDefinition {
 impl NotNullConstraint<'_> {
     /// Above all allocated OIDs.
     pub const FIRST_OID: u32 = 1 << 30;
+
+    /// Whether a statement has chosen its name.
+    pub fn has_given_name(&self) -> bool {
+        self.column.not_null.has_given_name() && self.column.not_null.name.as_ref() == Some(&self.name)
+    }
+
+    /// Stores its name in the options of a copy.
+    pub fn copy_name_to(&self, copy: &mut NotNullOptions) {
+        copy.name = Some(self.name.clone());
+        copy.is_name_generated = !self.has_given_name();
+    }
 
     /// The OID of the constraint on a table's column, or on a domain, whose column is 0.
     ///

@@ -194,7 +194,8 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
     golden.json("ColumnDescriptor, inherited", ColumnDescriptor { only_inherited: true, ..column.clone() });
     golden.json("ColumnDescriptor, with dimensions", ColumnDescriptor { array_dimensions: Some(2), ..column.clone() });
     let (name, comment) = (Some("priced".into()), Some("why".into()));
-    let not_null = NotNullOptions { name, not_valid: true, no_inherit: true, is_local: true, comment };
+    let not_null =
+        NotNullOptions { name, is_name_generated: true, not_valid: true, no_inherit: true, is_local: true, comment };
     let not_null = golden.json("NotNullOptions", not_null);
     golden
         .json("ColumnDescriptor, virtual", ColumnDescriptor { is_computed_on_read: true, not_null, ..column.clone() });

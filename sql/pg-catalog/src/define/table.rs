@@ -97,7 +97,7 @@ fn elements(context: &Context, table: &Table) -> Vec<String> {
 
 /// Whether a column's NOT NULL constraint is printed as a table constraint. Generated names are left out.
 fn is_listed_apart(column: &ColumnDescriptor) -> bool {
-    column.not_null.has_qualifiers() || column.not_null.name.as_ref().is_some_and(|name| !name.ends_with("_not_null"))
+    column.not_null.has_qualifiers() || column.not_null.has_given_name()
 }
 
 fn column_definition(context: &Context, table: &Table, column: &ColumnDescriptor) -> String {

@@ -44,17 +44,12 @@ pub(super) async fn apply(
         Operation::AlterColumn { column_name, op: AlterColumnOperation::DropNotNull } => {
             remove(ddl, table, &table.columns[find_column(table, &normalize(column_name))?], only, is_strict).await?
         }
-        Operation::DropConstraint { name, if_exists, .. }
-            if let Some(NotNullConstraint { column, .. }) = named(name) =>
-        {
-            // A script for version 15 means a check that it may have given this name. A rename or LIKE stores default names.
-            let has_default_name = column.not_null.name.as_ref().is_none_or(|stored| {
-                stored.trim_end_matches(|last: char| last.is_ascii_digit()).ends_with("_not_null")
-            });
-            if *if_exists && !is_strict && has_default_name && !column.not_null.has_qualifiers() {
+        Operation::DropConstraint { name, if_exists, .. } if let Some(found) = named(name) => {
+            // A script for version 15 means a check that it may have given this name.
+            if *if_exists && !is_strict && !found.has_given_name() && !found.column.not_null.has_qualifiers() {
                 return Ok(None);
             }
-            remove(ddl, table, column, only, true).await?
+            remove(ddl, table, found.column, only, true).await?
         }
         Operation::ValidateConstraint { name } if let Some(NotNullConstraint { column, .. }) = named(name) => {
             // The plan of the change scans the rows.
@@ -180,8 +175,11 @@ async fn rename(
         let member = ddl.locked_table(member.id).await?;
         let Some(own) = member.not_null_named(name).filter(|own| own.column.name == old.column.name) else { continue };
         check_name(&member, 0, new)?;
-        ddl.put_table(with_column(&member, own.column.id, |column| column.not_null.name = Some(new.to_owned())))
-            .await?;
+        let renamed = with_column(&member, own.column.id, |column| {
+            column.not_null.name = Some(new.to_owned());
+            column.not_null.is_name_generated = false;
+        });
+        ddl.put_table(renamed).await?;
     }
     ddl.locked_table(table.id).await
 }

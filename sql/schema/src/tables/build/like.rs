@@ -3,8 +3,8 @@
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::definition::StoredDefinition;
 use sql_catalog::{
-    ColumnDescriptor, IndexDescriptor, NotNullConstraint, Privileges, RelationRef, SequenceDescriptor,
-    StatisticsDescriptor, Table, TablePart,
+    ColumnDescriptor, IndexDescriptor, Privileges, RelationRef, SequenceDescriptor, StatisticsDescriptor, Table,
+    TablePart,
 };
 use sql_error::SqlError;
 use sqlparser::ast::ObjectName;
@@ -39,10 +39,11 @@ impl TableBuilder<'_> {
             copy.is_computed_on_read = column.is_computed_on_read;
         }
 
-        for NotNullConstraint { name, column, .. } in model.not_nulls() {
+        for original in model.not_nulls() {
+            let column = original.column;
             let copy = self.column_mut(&column.name)?;
             copy.set_not_null(true);
-            copy.not_null.name = Some(name);
+            original.copy_name_to(&mut copy.not_null);
             copy.not_null.no_inherit = column.not_null.no_inherit;
             copy.not_null.comment = column.not_null.comment.clone().filter(|_| included.contains(&"comments"));
         }
