@@ -56,6 +56,9 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE endless (span interval); INSERT INTO endless VALUES ('infinity')",
     "CREATE TABLE paths (path jsonpath[]); INSERT INTO paths VALUES (ARRAY['$.a.integer()'::jsonpath])",
     "CREATE TABLE endless_default (span interval DEFAULT '-infinity')",
+    "CREATE TABLE spans (span interval) PARTITION BY LIST (span);
+     CREATE TABLE endless_spans PARTITION OF spans FOR VALUES IN ('infinity')",
+    "CREATE TYPE timed AS (span interval); CREATE VIEW endless_field AS SELECT '(infinity)'::timed AS field",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE VIEW any_one AS SELECT any_value(1)",

@@ -23,6 +23,7 @@ use crate::state::DdlState;
 
 /// Older nodes could not evaluate the definition.
 const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
+const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this JSON path");
 /// The system views that nodes of version 5 lack.
 const NEW_VIEWS: [&str; 2] = ["pg_backup_proofs", "pg_role_limits"];
 
@@ -119,17 +120,23 @@ impl<'a> Ddl<'a> {
                 || layout.is_some_and(|layout| layout.since > sql_context::PostgresVersion::V15)
         };
 
+        let catalog = self.catalog();
         let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
         if trees.any(|tree| {
             tree.nodes.iter().any(|node| is_new_call(tree, node))
                 || tree.ranges.iter().any(is_new_view)
-                || tree.has_forms_of_version_6()
                 || tree.merge_targets().any(|id| self.catalog().table(id).is_some_and(|table| table.is_plain_view()))
+                || tree.has_forms_of_version_6(|constant, ty| catalog.is_newer_constant(constant, ty))
         }) {
             Err(gated)
         } else {
             Ok(())
         }
+    }
+
+    /// Refuses to put a computed value into a descriptor if nodes of version 5 would misread it.
+    pub(crate) fn check_storable(&self, value: &Datum) -> Result<(), SqlError> {
+        if value.is_newer_than_postgres_15() { self.node.cluster.require(NEWER_VALUES) } else { Ok(()) }
     }
 
     /// The catalog and settings that names are resolved in.

@@ -1,6 +1,6 @@
 //! The forms of a tree that nodes of cluster version 5 cannot read or would misread.
 
-use sql_types::{PgType, TypeSettings, parse_text};
+use sql_types::PgType;
 
 use super::constant::Constant;
 use super::node::{Callee, Node, NodeId, NodeKind};
@@ -10,8 +10,9 @@ use super::tree::Tree;
 use super::write::{SetClause, Write, WriteAction};
 
 impl Tree {
-    /// Whether storing it must wait for cluster version 6, apart from the built-in objects that it names.
-    pub fn has_forms_of_version_6(&self) -> bool {
+    /// Whether storing it must wait for cluster version 6, apart from the built-in objects that it names. The caller
+    /// judges constants, because their values depend on the catalog.
+    pub fn has_forms_of_version_6(&self, is_new_constant: impl Fn(&Constant, PgType) -> bool) -> bool {
         let is_merge = |write: &Write| matches!(write.action, WriteAction::Merge(_));
         let is_merge_item = |item: &Cte| matches!(&self[item.query].body, Body::Write(write) if is_merge(write));
         let is_new_query = |body: &Body| match body {
@@ -31,7 +32,10 @@ impl Tree {
             || !self.derivations.is_empty()
             || self.has_sort_family()
             || self.nodes.iter().any(|node| compares_images(node) || self.is_traversal_column(node))
-            || self.nodes.iter().any(|node| self.is_new_literal(node))
+            || self
+                .nodes
+                .iter()
+                .any(|node| self.literal(node).is_some_and(|constant| is_new_constant(constant, node.ty.base)))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
 
@@ -62,12 +66,12 @@ impl Tree {
         matches!(range.kind, RangeKind::Cte(_)) && reference.column as usize > range.columns.len()
     }
 
-    fn is_new_literal(&self, node: &Node) -> bool {
+    fn literal<'t>(&'t self, node: &'t Node) -> Option<&'t Constant> {
         let literal = match (&node.kind, &node.args[..]) {
             (NodeKind::Cast | NodeKind::ImplicitCast, [arg]) if self[*arg].ty.base == PgType::Unknown => &self[*arg],
             _ => node,
         };
-        matches!(&literal.kind, NodeKind::Constant(constant) if is_new_constant(constant, node.ty.base))
+        if let NodeKind::Constant(constant) = &literal.kind { Some(constant) } else { None }
     }
 
     fn is_new_action(&self, action: &WriteAction) -> bool {
@@ -122,15 +126,4 @@ fn compares_images(node: &Node) -> bool {
         return false;
     };
     matches!(symbol.as_str(), "*=" | "*<>" | "*<" | "*<=" | "*>" | "*>=")
-}
-
-fn is_new_constant(constant: &Constant, ty: PgType) -> bool {
-    let element = ty.element().unwrap_or(ty);
-    match constant {
-        Constant::Text(text) if matches!(element, PgType::Interval | PgType::JsonPath) => {
-            parse_text(text, ty, -1, &TypeSettings::default()).is_ok_and(|value| value.is_newer_than_postgres_15())
-        }
-        Constant::Array { elements, .. } => elements.iter().any(|constant| is_new_constant(constant, element)),
-        _ => false,
-    }
 }

@@ -129,6 +129,7 @@ async fn evaluate(
     let running = ddl.running_as(Actor::CurrentUser)?;
     let rows =
         ddl.serve(running.routines.clone(), &[], Box::pin(project(&projection, &running, vec![Vec::new()]))).await?;
+    ddl.check_storable(&rows[0][0])?;
     running.catalog.constant(&rows[0][0], column.ty)
 }
 

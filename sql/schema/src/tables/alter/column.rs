@@ -65,7 +65,10 @@ pub(super) async fn add_column(
             return Err(null_error(&column.name, &table.name));
         }
         Some(Datum::Null) => {}
-        Some(value) => column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default())),
+        Some(value) => {
+            ddl.check_storable(&value)?;
+            column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default()));
+        }
     }
 
     let mut table = ddl.put_table(descriptor).await?;
