@@ -107,8 +107,8 @@ pub use descriptor::{
 pub use descriptor::{
     Acl, AclItem, CHECKPOINT_OID, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing,
     MAINTAIN_OID, MONITOR_OID, Membership, ObjectKind, PUBLIC, PolicyDescriptor, Privileges, READ_ALL_DATA_OID,
-    READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, RoleDescriptor, RowSecurity, SUPERUSER_OID,
-    Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
+    READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor,
+    RowSecurity, SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
 pub use descriptor::{BuiltIn, BuiltInAcls};
 pub use descriptor::{

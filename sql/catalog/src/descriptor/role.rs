@@ -30,6 +30,13 @@ pub const MAINTAIN_OID: u32 = 6337;
 pub const READ_SERVER_FILES_OID: u32 = 4569;
 /// Its members may write to them, from the same version on.
 pub const WRITE_SERVER_FILES_OID: u32 = 4570;
+/// The predefined roles for features that Meridian lacks. They confer nothing, and can be granted from cluster version 6.
+pub const ROLES_WITHOUT_EFFECT: [(u32, &str); 4] = [
+    (4550, "pg_use_reserved_connections"),
+    (4571, "pg_execute_server_program"),
+    (6304, "pg_create_subscription"),
+    (6392, "pg_signal_autovacuum_worker"),
+];
 
 /// A role.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -149,7 +156,8 @@ impl RoleDescriptor {
                 .into(),
             ..RoleDescriptor::new(MONITOR_OID, "pg_monitor")
         };
-        superusers.into_iter().chain(groups.map(|(id, name)| RoleDescriptor::new(id, name))).chain([monitor])
+        let groups = groups.into_iter().chain(ROLES_WITHOUT_EFFECT).map(|(id, name)| RoleDescriptor::new(id, name));
+        superusers.into_iter().chain(groups).chain([monitor])
     }
 
     /// Whether it is one of those.

@@ -8,8 +8,8 @@ use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
     Acl, CHECKPOINT_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind, PUBLIC, Parent,
-    Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, RoleDescriptor, SUPERUSER_OID, Securable,
-    WRITE_SERVER_FILES_OID, revoke,
+    Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor, SUPERUSER_OID,
+    Securable, WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
@@ -19,7 +19,7 @@ use crate::host::OwnedWork;
 use crate::objects::dependents::drop_descriptors;
 use crate::objects::large_object::{self, change_large_object, drop_large_objects, reassign_large_objects};
 
-const NEW_ROLES: Feature = Feature::v6("using pg_checkpoint, pg_maintain or pg_read_all_settings");
+const NEW_ROLES: Feature = Feature::v6("using this predefined role");
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -289,6 +289,7 @@ pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Resul
     // Older nodes ignore the built-in membership of `pg_monitor`.
     if roles.contains(&CHECKPOINT_OID)
         || roles.contains(&MAINTAIN_OID)
+        || ROLES_WITHOUT_EFFECT.iter().any(|(id, _)| roles.contains(id))
         || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID)
     {
         ddl.node.cluster.require(NEW_ROLES)?;
