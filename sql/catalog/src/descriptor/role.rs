@@ -56,6 +56,10 @@ pub struct RoleDescriptor {
     /// CREATEROLE.
     #[serde(rename = "creates_roles")]
     pub creates_roles: bool,
+    /// Its CREATEROLE is that of PostgreSQL 16 and later, which covers only the roles that it has ADMIN OPTION on. A
+    /// session's version cannot decide this, because any role may change it. Needs cluster version 6.
+    #[serde(rename = "needs_admin_option", default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_admin_option: bool,
     /// CREATEDB.
     #[serde(rename = "creates_databases")]
     pub creates_databases: bool,

@@ -116,9 +116,21 @@ impl Catalog {
         grantor.map_or(SUPERUSER_OID, |grantor| grantor.id)
     }
 
+    /// The memberships that these roles have granted by their ADMIN OPTION, each with its member's OID.
+    pub fn memberships_granted_by(&self, grantors: &[u32]) -> Vec<(u32, Membership)> {
+        let all = self.roles().flat_map(|member| member.memberships.iter().map(move |of| (member.id, *of)));
+        all.filter(|(_, of)| grantors.contains(&self.grantor_of_record(of))).collect()
+    }
+
     /// Whether a role may grant membership in another by the ADMIN OPTION.
     pub fn is_admin_of(&self, id: u32, other: u32) -> bool {
         self.memberships_of(id, 0).into_iter().filter_map(|id| self.role(id)).any(|role| role.administers(other))
+    }
+
+    /// Whether a role may alter and drop another.
+    pub fn may_manage(&self, actor: &RoleDescriptor, role: &RoleDescriptor) -> bool {
+        let is_covered = || !actor.needs_admin_option || self.is_admin_of(actor.id, role.id);
+        actor.is_superuser || (actor.creates_roles && !role.is_superuser && is_covered())
     }
 
     fn reached(&self, id: u32, database_id: u32, passes: Passes) -> BTreeSet<u32> {

@@ -73,6 +73,7 @@ fn privileges() {
         RoleDescriptor {
             settings_of_all: vec![("a".into(), "b".into())],
             parameter_acls: acls,
+            needs_admin_option: true,
             ..RoleDescriptor::new(10, "r")
         },
     );
@@ -296,6 +297,7 @@ fn role(golden: &mut Golden) -> RoleDescriptor {
         is_superuser: false,
         inherits: true,
         creates_roles: false,
+        needs_admin_option: false,
         creates_databases: true,
         can_log_in: true,
         replicates: false,

@@ -162,7 +162,7 @@ pub(super) fn roles_with_settings(draft: &mut Draft<'_>) -> Vec<Descriptor> {
         for (database, name, value) in old.settings.iter().filter(|(database, ..)| databases.contains(database)) {
             let reason = match existing {
                 None => "the role does not exist",
-                Some(role) if !may_configure(actor, role, name) => "permission denied",
+                Some(role) if !may_configure(target, actor, role, name) => "permission denied",
                 Some(_) => {
                     added.push((draft.ids.object(*database), name.clone(), value.clone()));
                     continue;
@@ -180,8 +180,8 @@ pub(super) fn roles_with_settings(draft: &mut Draft<'_>) -> Vec<Descriptor> {
     changed
 }
 
-fn may_configure(actor: &RoleDescriptor, role: &RoleDescriptor, setting: &str) -> bool {
-    let may_alter = actor.id == role.id || (actor.creates_roles && !role.is_superuser);
+fn may_configure(catalog: &Catalog, actor: &RoleDescriptor, role: &RoleDescriptor, setting: &str) -> bool {
+    let may_alter = actor.id == role.id || catalog.may_manage(actor, role);
     actor.is_superuser || (may_alter && !is_restricted(setting))
 }
 

@@ -1,8 +1,8 @@
 //! GRANT and REVOKE of roles.
 //!
 //! In PostgreSQL 15 a role is a member of another at most once. In 18 it is so once for each grantor, and each grant
-//! has its own options. A statement follows 18's rules if the session reports 18, or if it grants with an option that
-//! 15 lacks. CREATEROLE keeps the powers that it has in 15.
+//! has its own options. A statement follows 18's rules if the session reports 18, if it grants with an option that
+//! 15 lacks, or if the current role has 18's CREATEROLE.
 //!
 //! Source: the PostgreSQL 15 and 18 manuals on these statements.
 
@@ -30,6 +30,11 @@ pub(super) fn follows_18(ddl: &Ddl<'_>) -> bool {
     ddl.host.settings().settings.postgres_version() >= PostgresVersion::V18 && ddl.node.cluster.require(OPTIONS).is_ok()
 }
 
+/// Whether the current role is no superuser, and has the CREATEROLE of PostgreSQL 18.
+pub(super) fn needs_admin_option(ddl: &Ddl<'_>) -> bool {
+    !has_attribute(ddl, |own| !own.needs_admin_option)
+}
+
 /// GRANT or REVOKE of roles.
 pub(crate) async fn grant_roles(
     ddl: &mut Ddl<'_>,
@@ -41,7 +46,7 @@ pub(crate) async fn grant_roles(
     if has_new_option {
         ddl.node.cluster.require(OPTIONS)?;
     }
-    let is_per_grantor = follows_18(ddl) || (change.is_grant && has_new_option);
+    let is_per_grantor = follows_18(ddl) || needs_admin_option(ddl) || (change.is_grant && has_new_option);
 
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let named_grantor = change.grantor.as_ref().map(|role| role_of(ddl, role).map(|role| role.id)).transpose()?;
@@ -71,7 +76,7 @@ pub(crate) async fn grant_roles(
 pub(super) async fn grant_to_creator(ddl: &mut Ddl<'_>, role: u32) -> Result<(), SqlError> {
     let setting = ddl.host.settings().settings.changed("createrole_self_grant");
     let wanted = setting.and_then(sql_types::identifiers::name_list).unwrap_or_default();
-    if ddl.roles().is_superuser || (wanted.is_empty() && !follows_18(ddl)) {
+    if ddl.roles().is_superuser || (wanted.is_empty() && !follows_18(ddl) && !needs_admin_option(ddl)) {
         return Ok(());
     }
     ddl.node.cluster.require(OPTIONS)?;
@@ -95,7 +100,7 @@ fn require_to_administer(ddl: &Ddl<'_>, role: &RoleDescriptor) -> Result<(), Sql
     if role.is_superuser {
         return ddl.roles().require_superuser("alter superusers");
     }
-    if has_attribute(ddl, |own| own.creates_roles) || usable_admin(ddl, role.id).is_some() {
+    if has_attribute(ddl, |own| own.creates_roles && !own.needs_admin_option) || usable_admin(ddl, role.id).is_some() {
         return Ok(());
     }
     Err(SqlError::denied(format!("must have admin option on role \"{}\"", role.name)))

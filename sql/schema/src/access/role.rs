@@ -1,17 +1,17 @@
 //! CREATE, ALTER and DROP ROLE, and default settings of roles and databases.
 //!
-//! Source: PostgreSQL 15 manual on these statements, also for who may use them.
+//! Source: the PostgreSQL 15 and 18 manuals on these statements, also for who may use them.
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{CatalogPart, Descriptor, RoleDescriptor, SUPERUSER_OID};
+use sql_catalog::{Catalog, CatalogPart, Descriptor, RoleDescriptor, SUPERUSER_OID};
 use sql_context::settings::shown_name;
 use sql_error::{SqlError, code};
 use sql_parser::{GrantClauses, MembershipOptions, RoleOption, SettingChange};
 use sql_types::{Datum, PgType, parse_text};
 use sqlparser::ast::{Ident, Owner};
 
-use crate::access::membership::{grant_roles, grant_to_creator, has_attribute};
+use crate::access::membership::{follows_18, grant_roles, grant_to_creator, has_attribute, needs_admin_option};
 use crate::access::password::Verifier;
 use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
@@ -24,16 +24,48 @@ const ALL_ROLES: Feature = Feature::v6("ALTER ROLE ALL");
 /// The maximum number of dependent objects that an error of DROP ROLE lists.
 const LISTED_MAX: usize = 100;
 
-/// Requires CREATEROLE, or SUPERUSER if the target role is a superuser.
+/// Requires CREATEROLE, or SUPERUSER if the target role is a superuser. PostgreSQL 18's CREATEROLE needs ADMIN OPTION too.
 pub(crate) fn require_to_manage(ddl: &Ddl<'_>, role: &RoleDescriptor, verb: &str) -> Result<(), SqlError> {
     if role.is_superuser {
         ddl.roles().require_superuser(&format!("{verb} superusers"))?;
     }
+    require_createrole(ddl, verb)?;
+
+    let catalog = ddl.catalog();
+    if catalog.role(ddl.host.settings().user().id).is_some_and(|actor| catalog.may_manage(actor, role)) {
+        return Ok(());
+    }
+    Err(SqlError::denied(format!("permission denied to {verb} role")).detail(format!(
+        "Only roles with the CREATEROLE attribute and the ADMIN option on role \"{}\" may {verb} this role.",
+        role.name
+    )))
+}
+
+fn require_createrole(ddl: &Ddl<'_>, verb: &str) -> Result<(), SqlError> {
     if has_attribute(ddl, |own| own.creates_roles) {
         Ok(())
     } else {
         Err(SqlError::denied(format!("permission denied to {verb} role")))
     }
+}
+
+/// Requires the right to give or take an attribute. With PostgreSQL 18's CREATEROLE, a role needs the attribute itself.
+fn require_to_set(ddl: &Ddl<'_>, name: &str) -> Result<(), SqlError> {
+    let is_allowed = match (name, needs_admin_option(ddl)) {
+        ("createdb", true) => has_attribute(ddl, |own| own.creates_databases),
+        ("replication", true) => has_attribute(ddl, |own| own.replicates),
+        ("bypassrls", true) => has_attribute(ddl, |own| own.bypasses_row_security),
+        ("superuser" | "replication" | "bypassrls", _) => {
+            return ddl.roles().require_superuser("give or take the SUPERUSER, REPLICATION and BYPASSRLS attributes");
+        }
+        _ => true,
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    let name = name.to_uppercase();
+    Err(SqlError::denied(format!("permission denied to change the {name} attribute"))
+        .detail(format!("Only roles with the {name} attribute may give or take it.")))
 }
 
 /// Locks a role and returns a copy.
@@ -59,7 +91,7 @@ pub(crate) async fn create_role(
 ) -> Result<CommandTag, SqlError> {
     let blank = RoleDescriptor { can_log_in: is_user, ..RoleDescriptor::new(0, &name) };
     let mut role = with_options(ddl, &blank, options)?;
-    require_to_manage(ddl, &role, "create")?;
+    require_createrole(ddl, "create")?;
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     check_name_is_new(ddl, &name)?;
     role.id = ddl.node.manager.allocate_id().await?;
@@ -67,17 +99,27 @@ pub(crate) async fn create_role(
     ddl.put_descriptor(Descriptor::Role(role)).await?;
 
     let own = [Owner::Ident(Ident::with_quote('"', name))];
+    let to = |grantees: &[Owner]| GrantClauses {
+        is_grant: true,
+        grantees: grantees.to_vec(),
+        has_option: false,
+        grantor: None,
+        cascade: false,
+    };
     for option in options {
-        let (roles, grantees, is_admin) = match option {
-            RoleOption::InRoles(roles) => (&roles[..], own.to_vec(), false),
-            RoleOption::Members(members, is_admin) => (&own[..], members.clone(), *is_admin),
-            _ => continue,
-        };
-        let change = GrantClauses { is_grant: true, grantees, has_option: false, grantor: None, cascade: false };
-        let options = MembershipOptions { admin: is_admin.then_some(true), ..MembershipOptions::default() };
-        grant_roles(ddl, roles, &change, options).await?;
+        if let RoleOption::InRoles(roles) = option {
+            grant_roles(ddl, roles, &to(&own), MembershipOptions::default()).await?;
+        }
     }
+
+    // The creator may need its ADMIN OPTION to add members.
     grant_to_creator(ddl, id).await?;
+    for option in options {
+        if let RoleOption::Members(members, is_admin) = option {
+            let options = MembershipOptions { admin: is_admin.then_some(true), ..MembershipOptions::default() };
+            grant_roles(ddl, &own, &to(members), options).await?;
+        }
+    }
     done("CREATE ROLE")
 }
 
@@ -91,17 +133,20 @@ pub(crate) async fn alter_role(
     if !is_own_password {
         require_to_manage(ddl, &old, "alter")?;
     }
-    if old.replicates && !is_own_password {
+    if old.replicates && !is_own_password && !needs_admin_option(ddl) {
         ddl.roles().require_superuser("alter replication roles")?;
     }
     if options.iter().any(|option| matches!(option, RoleOption::InRoles(_) | RoleOption::Members(..))) {
         return Err(SqlError::syntax("ALTER ROLE does not change memberships").hint("Use GRANT and REVOKE."));
     }
-    for option in options {
-        if let RoleOption::Attribute(name @ ("superuser" | "replication" | "bypassrls"), _) = option {
-            ddl.strict_roles().require_superuser(&format!("change the {name} attribute"))?;
+    // PostgreSQL checks an attribute even if it does not change.
+    let is_strict = needs_admin_option(ddl) || ddl.host.settings().settings.has_strict_privileges();
+    for option in options.iter().filter(|_| is_strict) {
+        if let RoleOption::Attribute(name, _) = option {
+            require_to_set(ddl, name)?;
         }
     }
+
     let new = with_options(ddl, &old, options)?;
     if new.id == SUPERUSER_OID && !new.is_superuser {
         return Err(SqlError::denied("permission denied to alter role")
@@ -118,7 +163,11 @@ fn with_options(ddl: &mut Ddl<'_>, old: &RoleDescriptor, options: &[RoleOption])
             return Err(SqlError::syntax("conflicting or redundant options"));
         }
         match option {
-            RoleOption::Attribute(name, is_on) => *attribute(&mut role, name) = *is_on,
+            RoleOption::Attribute(name, is_on) => {
+                if std::mem::replace(attribute(&mut role, name), *is_on) != *is_on {
+                    require_to_set(ddl, name)?;
+                }
+            }
             RoleOption::ConnectionLimit(limit) => role.connection_limit = parse_connection_limit(limit)?,
             RoleOption::Password(Some(password)) if password.is_empty() => {
                 ddl.notice("empty string is not a valid password, clearing password");
@@ -132,9 +181,15 @@ fn with_options(ddl: &mut Ddl<'_>, old: &RoleDescriptor, options: &[RoleOption])
             RoleOption::InRoles(_) | RoleOption::Members(..) => {}
         }
     }
-    let powers = |role: &RoleDescriptor| [role.is_superuser, role.replicates, role.bypasses_row_security];
-    if powers(&role) != powers(old) {
-        ddl.roles().require_superuser("give or take the SUPERUSER, REPLICATION and BYPASSRLS attributes")?;
+
+    // Only a superuser chooses the kind of CREATEROLE. Other roles pass on their own.
+    if options.iter().any(|option| matches!(option, RoleOption::Attribute("createrole", _))) {
+        role.needs_admin_option = role.creates_roles
+            && match ddl.roles().is_superuser {
+                true => follows_18(ddl),
+                false if old.creates_roles => old.needs_admin_option,
+                false => needs_admin_option(ddl),
+            };
     }
     Ok(role)
 }
@@ -151,8 +206,10 @@ pub(crate) async fn rename_role(ddl: &mut Ddl<'_>, role: &Owner, name: String) -
 }
 
 pub(crate) async fn drop_roles(ddl: &mut Ddl<'_>, roles: &[Owner], if_exists: bool) -> Result<CommandTag, SqlError> {
-    require_to_manage(ddl, &RoleDescriptor::default(), "drop")?;
+    require_createrole(ddl, "drop")?;
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
+
+    let (before, mut dropped) = (ddl.catalog(), Vec::new());
     for role in roles {
         let role = match role_of(ddl, role) {
             Err(missing) if if_exists => {
@@ -168,8 +225,26 @@ pub(crate) async fn drop_roles(ddl: &mut Ddl<'_>, roles: &[Owner], if_exists: bo
             ddl.put_descriptor(Descriptor::Role(member)).await?;
         }
         ddl.delete_descriptor(role.id).await?;
+        dropped.push(role.id);
+    }
+
+    if follows_18(ddl) {
+        check_no_grant_remains(&before, &ddl.catalog(), &dropped)?;
     }
     done("DROP ROLE")
+}
+
+/// Fails if a membership that one of the dropped roles has granted outlives it.
+fn check_no_grant_remains(before: &Catalog, after: &Catalog, dropped: &[u32]) -> Result<(), SqlError> {
+    let mut granted = before.memberships_granted_by(dropped).into_iter();
+    let Some((member, of)) = granted.find(|(member, of)| after.role(*member).and(after.role(of.role)).is_some()) else {
+        return Ok(());
+    };
+
+    let [grantor, member, role] = [of.grantor, member, of.role].map(|id| before.role_name(id));
+    let message = format!("role \"{grantor}\" cannot be dropped because some objects depend on it");
+    Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        .detail(format!("privileges for membership of role {member} in role {role}")))
 }
 
 /// Describes the references of a descriptor to a role.

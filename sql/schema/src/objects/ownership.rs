@@ -11,6 +11,7 @@ use sql_catalog::{
     Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor, SUPERUSER_OID,
     Securable, WRITE_SERVER_FILES_OID, revoke,
 };
+use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
 use sqlparser::ast::Owner;
 
@@ -200,6 +201,10 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
         }
     }
 
+    if ddl.host.settings().settings.postgres_version() >= PostgresVersion::V18 {
+        revoke_granted_memberships(ddl, &ids).await?;
+    }
+
     let actor = ddl.roles();
     let revoke_all = |acl: &mut Acl, owner| ids.iter().try_for_each(|role| revoke_from(&actor, *role, acl, owner));
     Box::pin(drop_large_objects(ddl, &ids, revoke_all)).await?;
@@ -210,6 +215,17 @@ pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool
         ddl.warning(SqlError::new(code::WARNING, format!("DROP OWNED ends {name}")));
     }
     done("DROP OWNED")
+}
+
+async fn revoke_granted_memberships(ddl: &mut Ddl<'_>, grantors: &[u32]) -> Result<(), SqlError> {
+    let granted = ddl.catalog().memberships_granted_by(grantors);
+    for (member, revoked) in granted {
+        if let Some(Descriptor::Role(mut member)) = ddl.descriptor_to_change(member).await? {
+            member.memberships.retain(|of| (of.role, of.grantor) != (revoked.role, revoked.grantor));
+            ddl.put_descriptor(Descriptor::Role(member)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Revokes a role's privileges on an object, if the current user granted them or owns the object.

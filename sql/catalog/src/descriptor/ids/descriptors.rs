@@ -115,8 +115,8 @@ visit_fields! {
     RoleDescriptor {
         ids: [id: Own],
         nested: [memberships, settings, parameter_acls],
-        plain: [name, is_superuser, inherits, creates_roles, creates_databases, can_log_in, replicates,
-            bypasses_row_security, connection_limit, password, valid_until, settings_of_all, comment]
+        plain: [name, is_superuser, inherits, creates_roles, needs_admin_option, creates_databases, can_log_in,
+            replicates, bypasses_row_security, connection_limit, password, valid_until, settings_of_all, comment]
     }
     Membership { ids: [role: Role, grantor: Role], nested: [], plain: [is_admin, inherits, forbids_set] }
     AclItem { ids: [grantee: Role, grantor: Role], nested: [], plain: [privileges, grantable] }
