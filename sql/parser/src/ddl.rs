@@ -50,6 +50,8 @@ pub enum ColumnOption {
     Collation(ObjectName),
     /// `STORAGE {mode | DEFAULT}`.
     Storage(Option<Ident>),
+    /// `COMPRESSION {method | DEFAULT}`.
+    Compression(Option<Ident>),
 }
 
 /// A table constraint other than EXCLUDE.

@@ -189,6 +189,8 @@ pub enum TuningChange {
     IndexStatistics(usize, i32),
     /// `SET STORAGE {mode | DEFAULT}`.
     Storage(Option<Ident>),
+    /// `SET COMPRESSION {method | DEFAULT}`.
+    Compression(Option<Ident>),
     /// `SET (option = value, …)`.
     SetOptions(Vec<SqlOption>),
     /// `RESET (option, …)`.

@@ -16,6 +16,9 @@ pub struct ColumnTuning {
     /// SET STORAGE, as the letter of `pg_attribute.attstorage`. PLAIN and MAIN keep large values in their rows.
     #[serde(rename = "storage", default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<char>,
+    /// SET COMPRESSION, as the letter of `pg_attribute.attcompression`. Needs cluster version 6.
+    #[serde(rename = "compression", default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<char>,
 }
 
 impl ColumnTuning {

@@ -181,7 +181,9 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
         acl: acl(),
     };
     let options = vec![("n_distinct".into(), "-0.5".into())];
-    let tuning = golden.json("ColumnTuning", ColumnTuning { options, statistics_target: Some(7), storage: Some('e') });
+    let tuning = ColumnTuning { options, statistics_target: Some(7), storage: Some('e'), compression: None };
+    let tuning = golden.json("ColumnTuning", tuning);
+    golden.json("ColumnTuning, compressed", ColumnTuning { compression: Some('l'), ..ColumnTuning::default() });
     golden.json("ColumnDescriptor, tuned", ColumnDescriptor { tuning, ..column.clone() });
     let collated = ColumnDescriptor { collation: Collation::C, applies_collations: true, ..column.clone() };
     golden.json("ColumnDescriptor, with a collation", collated);

@@ -21,7 +21,7 @@ const LIKE_OPTIONS: [&str; 9] =
 const ABSENT_CHANGES: [&str; 4] = ["disable rule", "enable rule", "set access method", "set tablespace"];
 
 /// The same of a column.
-const ABSENT_COLUMN_CHANGES: [&str; 4] = ["options", "set compression", "set not visible", "set visible"];
+const ABSENT_COLUMN_CHANGES: [&str; 3] = ["options", "set not visible", "set visible"];
 
 impl Grammar<'_, '_> {
     /// `TABLE [IF NOT EXISTS] name {(element, …) option … | [(column, …)] option … AS query}`.
@@ -124,16 +124,19 @@ impl Grammar<'_, '_> {
 
     fn column_definition(&mut self) -> Result<ColumnDef> {
         let (name, data_type) = (self.name()?, self.data_type()?);
-        let storage = self.behind("storage", Self::storage_mode)?;
-        self.refuse_any("", &["compression", "options"])?;
+        let storage = self.behind("storage", Self::name_or_default)?.map(ColumnOption::Storage);
+        let compression = self.behind("compression", Self::name_or_default)?.map(ColumnOption::Compression);
+        self.refuse("options", "OPTIONS")?;
 
         let mut column = self.column_with_options(name, data_type)?;
-        column.options.extend(storage.map(|mode| ColumnOptionDef { name: None, option: ColumnOption::Storage(mode) }));
+        column
+            .options
+            .extend(storage.into_iter().chain(compression).map(|option| ColumnOptionDef { name: None, option }));
         Ok(column)
     }
 
     /// `None` for DEFAULT.
-    fn storage_mode(&mut self) -> Result<Option<Ident>> {
+    fn name_or_default(&mut self) -> Result<Option<Ident>> {
         if self.take("default") { Ok(None) } else { self.name().map(Some) }
     }
 
@@ -346,7 +349,9 @@ impl Grammar<'_, '_> {
         Ok(Some(if self.take("set statistics") {
             TuningChange::Statistics(self.statistics_target()?)
         } else if self.take("set storage") {
-            TuningChange::Storage(self.storage_mode()?)
+            TuningChange::Storage(self.name_or_default()?)
+        } else if self.take("set compression") {
+            TuningChange::Compression(self.name_or_default()?)
         } else if self.at("set (") {
             self.advance();
             TuningChange::SetOptions(self.storage_parameters()?)

@@ -81,7 +81,7 @@ pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
     column.default.is_some() && column.identity.is_none() && !column.hidden
 }
 
-const ATTRIBUTE_COLUMNS: [&str; 23] = [
+const ATTRIBUTE_COLUMNS: [&str; 24] = [
     "attrelid",
     "attname",
     "atttypid",
@@ -94,6 +94,7 @@ const ATTRIBUTE_COLUMNS: [&str; 23] = [
     "attbyval",
     "attalign",
     "attstorage",
+    "attcompression",
     "attnotnull",
     "atthasdef",
     "atthasmissing",
@@ -126,6 +127,7 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
             Datum::Bool(by_value),
             char(align),
             char(attribute.tuning.and_then(|tuning| tuning.storage).unwrap_or(storage)),
+            attribute.tuning.and_then(|tuning| tuning.compression).map_or_else(|| text(""), char),
             Datum::Bool(attribute.not_null),
             Datum::Bool(attribute.has_default),
             Datum::Bool(attribute.missing.is_some()),

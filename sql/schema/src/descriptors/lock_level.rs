@@ -38,7 +38,7 @@ fn of_object_statement(statement: &ObjectStatement) -> LockMode {
 
 fn of_change(change: &TableChange) -> LockMode {
     match change {
-        TableChange::Tune(_, TuningChange::Storage(_)) => LockMode::AccessExclusive,
+        TableChange::Tune(_, TuningChange::Storage(_) | TuningChange::Compression(_)) => LockMode::AccessExclusive,
         TableChange::Tune(..)
         | TableChange::Link(LinkChange::Attach(..) | LinkChange::Detach(_, Some(_)))
         | TableChange::Needless(_)

@@ -27,6 +27,7 @@ const SECONDARY_PRIMARY_KEYS: Feature =
     Feature::catalog_v5("a primary key with DEFERRABLE or default_row_order = row_id");
 
 const UNENFORCED_CONSTRAINTS: Feature = Feature::v6("a NOT ENFORCED constraint");
+const COMPRESSION_METHODS: Feature = Feature::v6("a compression method for a column");
 const TEMPORAL_KEYS: Feature = Feature::v6("a key WITHOUT OVERLAPS");
 const PARTITIONED_EXCLUSIONS: Feature = Feature::v6("an exclusion constraint on a partitioned table");
 
@@ -128,6 +129,7 @@ impl Ddl<'_> {
 
         let gates = [
             (table.columns.iter().any(|column| column.not_null.has_qualifiers()), not_null::NOT_NULL_CONSTRAINTS),
+            (table.columns.iter().any(|column| column.tuning.compression.is_some()), COMPRESSION_METHODS),
             (is_unenforced, UNENFORCED_CONSTRAINTS),
             (table.indexes.iter().any(IndexDescriptor::is_temporal_key), TEMPORAL_KEYS),
             (table.is_partitioned() && has_exclusion, PARTITIONED_EXCLUSIONS),

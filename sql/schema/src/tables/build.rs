@@ -211,6 +211,7 @@ impl TableBuilder<'_> {
                 let column = self.column_mut(column)?;
                 column.tuning.storage = mode.as_ref().map(|mode| storage_letter(column, &mode.value)).transpose()?;
             }
+            ColumnOption::Compression(method) => set_compression(self.column_mut(column)?, method.as_ref())?,
             ColumnOption::NotVisible => self.hide_column(column)?,
             ColumnOption::Default(expr) => self.set_default(column, expr)?,
             ColumnOption::PrimaryKey(primary) => {
@@ -480,4 +481,22 @@ pub(crate) fn storage_letter(column: &ColumnDescriptor, mode: &str) -> Result<ch
         return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
     Ok(letter)
+}
+
+/// Stores a compression method. `None` is DEFAULT.
+pub(crate) fn set_compression(column: &mut ColumnDescriptor, method: Option<&ast::Ident>) -> Result<(), SqlError> {
+    column.tuning.compression = match method.map(normalize).as_deref() {
+        None | Some("default") => None,
+        Some(_) if column.ty.typlen() != -1 => {
+            let message = format!("column data type {} does not support compression", column.ty);
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
+        }
+        Some("pglz") => Some('p'),
+        Some("lz4") => Some('l'),
+        Some(other) => {
+            let message = format!("invalid compression method \"{other}\"");
+            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+        }
+    };
+    Ok(())
 }

@@ -50,7 +50,7 @@ pub(super) async fn alter_types(
         column.collation = collation
             .as_ref()
             .map_or(Ok(inherited), |name| find_collation(&context.catalog, &context.session, name, base))?;
-        column.tuning.storage = None;
+        (column.tuning.storage, column.tuning.compression) = (None, None);
         convert_default(table, column, &context);
 
         let is_plain_cast = using.as_ref().is_none_or(|using| is_cast_of(using, &old.name, data_type));

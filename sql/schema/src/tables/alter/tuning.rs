@@ -11,7 +11,7 @@ use crate::tables::statistics::statistics_target;
 use sqlparser::ast::{AlterTableOperation, Ident};
 
 use crate::indexes::storage_parameters::{self, Target};
-use crate::tables::build::storage_letter;
+use crate::tables::build::{set_compression, storage_letter};
 
 /// The table with a changed hint on one of its columns.
 pub(super) fn with_tuned_column(
@@ -33,6 +33,7 @@ pub(super) fn with_tuned_column(
         TuningChange::Storage(mode) => {
             column.tuning.storage = mode.as_ref().map(|mode| storage_letter(column, &mode.value)).transpose()?;
         }
+        TuningChange::Compression(method) => set_compression(column, method.as_ref())?,
         TuningChange::SetOptions(options) => {
             storage_parameters::set(&mut column.tuning.options, options, Target::Column)?
         }

@@ -123,10 +123,7 @@ impl TableBuilder<'_> {
             if *generation.get_or_insert(kind) != kind {
                 return Err(mismatch(format!("inherited column \"{name}\" has a generation conflict")));
             }
-            if merged.tuning.storage.zip(inherited.tuning.storage).is_some_and(|(own, other)| own != other) {
-                return Err(mismatch(format!("column \"{name}\" has a storage parameter conflict")));
-            }
-            merged.tuning.storage = merged.tuning.storage.or(inherited.tuning.storage);
+            merge_tuning(&mut merged, inherited)?;
             merge_not_null(own, &mut merged, (parent, inherited))?;
             self.check_own_generation(own, inherited)?;
             merged.is_computed_on_read |= inherited.is_computed_on_read;
@@ -166,6 +163,19 @@ impl TableBuilder<'_> {
             _ => Ok(()),
         }
     }
+}
+
+/// Adds a parent's storage mode and compression method.
+fn merge_tuning(merged: &mut ColumnDescriptor, inherited: &ColumnDescriptor) -> Result<(), SqlError> {
+    for (own, other, hint) in [
+        (&mut merged.tuning.storage, inherited.tuning.storage, "storage parameter"),
+        (&mut merged.tuning.compression, inherited.tuning.compression, "compression method"),
+    ] {
+        if other.is_some_and(|other| *own.get_or_insert(other) != other) {
+            return Err(mismatch(format!("column \"{}\" has a {hint} conflict", inherited.name)));
+        }
+    }
+    Ok(())
 }
 
 /// Adds a parent's NOT NULL constraint to `merged`, which began as the declared column `own`.

@@ -89,6 +89,7 @@ impl TableBuilder<'_> {
         let column = self.add_plain_column(&original.name, &original.full_type())?;
         column.nullable = original.nullable;
         column.tuning.storage = original.tuning.storage.filter(|_| included.contains(&"storage"));
+        column.tuning.compression = original.tuning.compression.filter(|_| included.contains(&"compression"));
         column.default = original.default.clone().filter(|_| original.hidden || included.contains(&"defaults"));
         column.hidden = original.hidden;
         column.identity = original.identity.filter(|_| included.contains(&"identity"));
