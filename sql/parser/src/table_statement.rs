@@ -166,7 +166,7 @@ pub enum TableChange {
     InheritNotNull(Ident, bool),
     /// `CLUSTER ON index`, or SET WITHOUT CLUSTER.
     ClusterOn(Option<Ident>),
-    /// SET WITHOUT OIDS, with the reason why every table is like that already.
+    /// SET WITHOUT OIDS, SET TABLESPACE or SET ACCESS METHOD, with the reason why every table is like that already.
     Needless(&'static str),
     /// `SET UNLOGGED` if true, else `SET LOGGED`.
     Unlogged(bool),

@@ -157,7 +157,7 @@ impl Grammar<'_, '_> {
         if !if_exists && self.at_change_of_ranges() {
             return self.change_of_ranges(name);
         }
-        if self.at("set (") || self.at("reset") || self.at("alter") {
+        if self.at("set (") || self.at("set tablespace") || self.at("reset") || self.at("alter") {
             return self.changes(ObjectType::Index, if_exists, name);
         }
         if !if_exists && let Some(partition) = self.behind("attach partition", Self::qualified_name)? {

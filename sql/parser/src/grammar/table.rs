@@ -1,6 +1,6 @@
 //! CREATE TABLE and ALTER TABLE: columns, and what can be changed of a table. Both rules begin at the word TABLE.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation as Operation, DataType, DeferrableInitial, GeneratedAs, Ident,
     IndexColumn, ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption,
@@ -18,7 +18,7 @@ const LIKE_OPTIONS: [&str; 9] =
     ["comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage"];
 
 /// How PostgreSQL's changes of a table begin that Meridian does not have.
-const ABSENT_CHANGES: [&str; 4] = ["disable rule", "enable rule", "set access method", "set tablespace"];
+const ABSENT_CHANGES: [&str; 2] = ["disable rule", "enable rule"];
 
 /// The same of a column.
 const ABSENT_COLUMN_CHANGES: [&str; 3] = ["options", "set not visible", "set visible"];
@@ -64,9 +64,9 @@ impl Grammar<'_, '_> {
         })
     }
 
-    /// `[WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name] [LOCALITY …]`.
+    /// `[USING heap] [WITH (…) | WITHOUT OIDS] [ON COMMIT …] [TABLESPACE name] [LOCALITY …]`.
     pub(super) fn table_options(&mut self, new: &mut NewRelation) -> Result<()> {
-        self.refuse("using", "CREATE TABLE … USING")?;
+        self.behind("using", Self::heap_method)?;
         new.options = self.behind("with", Self::storage_parameters)?.unwrap_or_default();
         self.take("without oids");
         new.on_commit = self.behind("on commit", |grammar| {
@@ -81,6 +81,14 @@ impl Grammar<'_, '_> {
         new.options.extend(tablespace.map(|name| SqlOption::TableSpace(TablespaceOption { name, storage: None })));
         new.locality = self.behind("locality", Self::locality)?;
         Ok(())
+    }
+
+    /// The name of a table access method, of which there is only one.
+    fn heap_method(&mut self) -> Result<()> {
+        match &*self.folded()? {
+            "heap" | "default" => Ok(()),
+            name => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist"))),
+        }
     }
 
     /// A constraint or `column [WITH OPTIONS] option …`, of a partition or a typed table.
@@ -229,6 +237,12 @@ impl Grammar<'_, '_> {
             grammar.refuse_any("ALTER TABLE ", &ABSENT_CHANGES)?;
             match grammar.peek() {
                 _ if grammar.take("set without oids") => Ok(TableChange::Needless("no table has OIDs")),
+                _ if grammar.take("set tablespace") => {
+                    grammar.default_tablespace().map(|()| TableChange::Needless("there is only one tablespace"))
+                }
+                _ if grammar.take("set access method") => {
+                    grammar.heap_method().map(|()| TableChange::Needless("there is only one table access method"))
+                }
                 _ if grammar.take("set without cluster") => Ok(TableChange::ClusterOn(None)),
                 _ if grammar.take("cluster on") => Ok(TableChange::ClusterOn(Some(grammar.name()?))),
                 _ if grammar.take("set logged") => Ok(TableChange::Unlogged(false)),

@@ -388,8 +388,10 @@ fn check_kind(table: &Table, kind: ObjectType, changes: &[TableChange]) -> Resul
             TableChange::Sql(RenameTable { .. } | RenameColumn { .. } | OwnerTo { .. } | SetOptionsParens { .. })
                 | TableChange::ResetOptions(_)
                 | TableChange::SetSchema(_)
-        ) || (matches!(change, TableChange::Tune(..) | TableChange::ClusterOn(_) | TableChange::SetLocality(_))
-            && !table.is_plain_view())
+        ) || (matches!(
+            change,
+            TableChange::Tune(..) | TableChange::ClusterOn(_) | TableChange::Needless(_) | TableChange::SetLocality(_)
+        ) && !table.is_plain_view())
     };
     if !table.kind().has_query() || changes.iter().all(fits_views) {
         return Ok(());

@@ -68,6 +68,7 @@ pub(super) fn tune_index(
             storage_parameters::set(&mut index.options, options, Target::Index(method))?
         }
         TableChange::ResetOptions(names) => storage_parameters::reset(&mut index.options, names),
+        TableChange::Needless(_) => {}
         TableChange::Tune(_, TuningChange::IndexStatistics(number, target)) => {
             let id = number.checked_sub(1).and_then(|at| index.declared_column_ids().nth(at)).ok_or_else(|| {
                 let message = format!("column number {number} of relation \"{}\" does not exist", index.name);
