@@ -99,6 +99,8 @@ pub enum ObjectTarget {
     Column(ObjectName),
     /// A constraint, and its table.
     Constraint(Ident, ObjectName),
+    /// `CONSTRAINT name ON DOMAIN domain`.
+    DomainConstraint(Ident, ObjectName),
     /// An object that a name alone identifies, after the keywords of its kind in lower case.
     Named(&'static str, ObjectName),
     /// A role.
@@ -124,7 +126,7 @@ impl ObjectTarget {
             ObjectTarget::Routine(routine) => return format!("{:?}", routine.class).to_uppercase(),
             ObjectTarget::Named(words, _) => words,
             ObjectTarget::Column(_) => "column",
-            ObjectTarget::Constraint(..) => "constraint",
+            ObjectTarget::Constraint(..) | ObjectTarget::DomainConstraint(..) => "constraint",
             ObjectTarget::Role(_) => "role",
             ObjectTarget::Cast(_) => "cast",
             ObjectTarget::Part(part) if part.is_trigger => "trigger",

@@ -10,6 +10,7 @@
 mod alter;
 mod find;
 
+use kv_types::version::Feature;
 use sql_bind::name_parts;
 use sql_catalog::dependency::Part;
 use sql_catalog::{CastDescriptor, Descriptor, Extension, NotNullConstraint, TablePart};
@@ -24,6 +25,8 @@ use crate::objects::dependents::drop_objects;
 use crate::objects::drop::require_right_to_drop;
 use crate::objects::large_object::comment_on_large_object;
 use crate::routines::cast;
+
+const PART_COMMENTS: Feature = Feature::v6("a comment on an attribute of a type or on a constraint of a domain");
 
 /// A comment is stored in the descriptor of its object or of that object's table, and is dropped with it.
 pub(crate) async fn comment(
@@ -58,6 +61,10 @@ pub(crate) async fn comment(
             not_null::set_comment(ddl, table, address.oid(), text)?
         }
         Descriptor::Table(table) => table.set_comment(table_part(address.part)?, text.as_deref()),
+        Descriptor::Type(ty) if address.part != Part::Whole => {
+            ddl.node.cluster.require(PART_COMMENTS)?;
+            ty.set_part_comment(table_part(address.part)?, text)
+        }
         other => *other.header_mut().comment.ok_or_else(|| SqlError::internal("an object has no comment"))? = text,
     }
     ddl.put_descriptor(object).await.and(done("COMMENT"))

@@ -27,6 +27,7 @@ impl TableDescriptor {
             acl: Acl::default(),
             definition: TypeDefinition::Composite(attributes),
             dropped_attributes,
+            part_comments: Vec::new(),
             array_dimensions: Vec::new(),
             named_types: Vec::new(),
             named_at_version: Some(kv_types::version::ClusterVersion::NEWEST.0),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use sql_types::{Collation, EnumValue, Field, PgType, Subtype, Type, UserKind, UserType};
 
-use super::CheckDescriptor;
 use super::acl::Acl;
+use super::{CheckDescriptor, NotNullConstraint, TablePart};
 use crate::definition::StoredDefinition;
 
 /// An enum, a composite type, a domain, a range or a multirange.
@@ -45,6 +45,9 @@ pub struct TypeDescriptor {
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
+    /// The comments on its attributes or constraints. `Whole` stands for a domain's NOT NULL. Needs cluster version 6.
+    #[serde(rename = "part_comments", default, skip_serializing_if = "Vec::is_empty")]
+    pub part_comments: Vec<(TablePart, String)>,
 }
 
 /// What a type consists of.
@@ -183,6 +186,27 @@ impl TypeDescriptor {
             self.dropped_attributes.push(DroppedAttribute { id, has_slot });
             self.dropped_attributes.sort_by_key(|dropped| dropped.id);
         }
+    }
+
+    /// Sets or removes the comment on an attribute or a constraint.
+    pub fn set_part_comment(&mut self, part: TablePart, text: Option<String>) {
+        // That OID is derived from the domain's, which a restore changes.
+        let is_not_null = part == TablePart::Constraint(NotNullConstraint::oid(self.id, 0));
+        let part = if is_not_null { TablePart::Whole } else { part };
+
+        self.part_comments.retain(|(own, _)| *own != part);
+        self.part_comments.extend(text.map(|text| (part, text)));
+    }
+
+    /// Removes the comments on the attributes and constraints that have been dropped.
+    pub fn prune_comments(&mut self) {
+        let mut comments = std::mem::take(&mut self.part_comments);
+        comments.retain(|(part, _)| match (*part, self.domain()) {
+            (TablePart::Column(id), _) => self.numbered_attributes().any(|(own, _)| own == id),
+            (TablePart::Constraint(id), Some(domain)) => domain.checks.iter().any(|check| check.id == id),
+            (_, domain) => domain.is_some_and(|domain| domain.not_null),
+        });
+        self.part_comments = comments;
     }
 
     fn dropped_slots(&self) -> Vec<usize> {

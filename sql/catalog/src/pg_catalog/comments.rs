@@ -1,7 +1,7 @@
 //! Looks up the comments set by COMMENT ON.
 
 use super::Context;
-use crate::{Catalog, Extension, FIRST_USER_ID, NotNullConstraint, Table, TablePart};
+use crate::{Catalog, Extension, FIRST_USER_ID, NotNullConstraint, Table, TablePart, TypeDescriptor};
 
 /// The system table that has the object, its OID, the number of a column or 0, and the text.
 type Comment<'c> = (&'static str, u32, u32, &'c str);
@@ -22,12 +22,27 @@ fn of_table(table: &Table) -> impl Iterator<Item = Comment<'_>> {
     of_parts.chain(of_not_nulls)
 }
 
+fn of_type_parts(ty: &TypeDescriptor) -> impl Iterator<Item = Comment<'_>> {
+    ty.part_comments.iter().map(|(part, text)| match *part {
+        TablePart::Column(id) => ("pg_class", ty.relation_id(), id, &**text),
+        TablePart::Constraint(id) => ("pg_constraint", id, 0, &**text),
+        _ => ("pg_constraint", NotNullConstraint::oid(ty.id, 0), 0, &**text),
+    })
+}
+
 /// The comments on an object and on its parts.
 fn of_object(catalog: &Catalog, id: u32) -> Vec<Comment<'_>> {
-    match catalog.table(id) {
-        Some(table) => of_table(table).collect(),
-        None => Vec::from_iter(catalog.header(id).and_then(|own| Some((own.kind.system_table, id, 0, own.comment?)))),
+    if let Some(table) = catalog.table(id) {
+        return of_table(table).collect();
     }
+    let own = catalog.header(id).and_then(|own| Some((own.kind.system_table, id, 0, own.comment?)));
+    own.into_iter().chain(catalog.type_by_id(id).into_iter().flat_map(|ty| of_type_parts(ty))).collect()
+}
+
+/// The comment on an attribute of the composite type that has this row of `pg_class`.
+pub(super) fn comment_on_attribute(context: &Context, relation: u32, number: u32) -> Option<&str> {
+    let ty = context.composites().find(|ty| ty.relation_id() == relation)?;
+    of_type_parts(ty).find(|(_, _, own, _)| *own == number).map(|(.., text)| text)
 }
 
 /// The comments on objects of the session's database.

@@ -272,6 +272,7 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
         acl: acl(),
         definition: TypeDefinition::Enum(vec![label]),
         dropped_attributes: Vec::new(),
+        part_comments: Vec::new(),
         array_dimensions: Vec::new(),
         named_types: vec![5],
         named_at_version: None,
@@ -286,7 +287,11 @@ fn user_type(golden: &mut Golden) -> TypeDescriptor {
     golden.json("TypeDescriptor, with a version", TypeDescriptor { named_at_version: Some(5), ..descriptor.clone() });
     golden.json("TypeDescriptor, with a dropped attribute", composite);
     let array_dimensions = vec![(1, 2)];
-    golden.json("TypeDescriptor, with dimensions", TypeDescriptor { array_dimensions, ..descriptor.clone() });
+    let part_comments = vec![(sql_catalog::TablePart::Column(1), "why".into())];
+    golden.json(
+        "TypeDescriptor, with dimensions",
+        TypeDescriptor { array_dimensions, part_comments, ..descriptor.clone() },
+    );
     golden.json("TypeDescriptor", descriptor)
 }
 

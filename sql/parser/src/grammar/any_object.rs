@@ -59,10 +59,10 @@ impl Grammar<'_, '_> {
             None if self.take("constraint") => {
                 let name = self.name()?;
                 self.expect("on")?;
-                if self.peek_nth(1) != "is" {
-                    self.refuse("domain", "a comment on a constraint of a domain")?;
+                match !matches!(self.peek_nth(1), "is" | ".") && self.take("domain") {
+                    true => ObjectTarget::DomainConstraint(name, self.qualified_name()?),
+                    false => ObjectTarget::Constraint(name, self.qualified_name()?),
                 }
-                ObjectTarget::Constraint(name, self.qualified_name()?)
             }
             None => return self.absent_object("COMMENT ON "),
         };

@@ -3,7 +3,7 @@
 use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::dependency::{ObjectAddress, Part};
-use sql_catalog::{CatalogPart, RelationRef};
+use sql_catalog::{CatalogPart, NotNullConstraint, RelationRef};
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 use sql_parser::{HeaderChange, ObjectTarget};
@@ -47,6 +47,7 @@ pub(super) async fn find(
             let id = table.not_null_named(&name).map_or_else(|| constraint_named(&table, &name), |own| Ok(own.id))?;
             return Ok(ObjectAddress::new(table.id, Part::Constraint(id)));
         }
+        ObjectTarget::DomainConstraint(name, domain) => return domain_constraint(ddl, &normalize(name), domain).await,
         ObjectTarget::Statistics(name) => {
             let (table, position) = find_statistics(ddl, name).await?;
             return Ok(ObjectAddress::new(table.id, Part::Statistics(table.statistics[position].id)));
@@ -121,6 +122,21 @@ fn relation(ddl: &Ddl<'_>, kind: ObjectType, name: &ObjectName) -> Result<Object
     }
 }
 
+async fn domain_constraint(ddl: &mut Ddl<'_>, name: &str, domain: &ObjectName) -> Result<ObjectAddress, SqlError> {
+    ddl.begin_ddl().await?;
+    let id = type_to_comment_on(ddl, domain, true).await?;
+
+    let found = ddl.catalog().type_by_id(id).and_then(|ty| {
+        let definition = ty.domain()?;
+        let check = definition.checks.iter().find(|check| check.name == name).map(|check| check.id);
+        let not_null = definition.not_null_constraint(&ty.name).filter(|own| own == name);
+        check.or(not_null.map(|_| NotNullConstraint::oid(id, 0)))
+    });
+    found.map(|constraint| ObjectAddress::new(id, Part::Constraint(constraint))).ok_or_else(|| {
+        SqlError::new(code::UNDEFINED_OBJECT, format!("constraint \"{name}\" for domain {domain} does not exist"))
+    })
+}
+
 fn column(ddl: &Ddl<'_>, name: &ObjectName) -> Result<ObjectAddress, SqlError> {
     let mut parts = name_parts(name)?;
     let column = parts.pop().filter(|_| !parts.is_empty());
@@ -128,8 +144,14 @@ fn column(ddl: &Ddl<'_>, name: &ObjectName) -> Result<ObjectAddress, SqlError> {
 
     let (catalog, view) = (ddl.catalog(), ddl.view());
     let names = Vec::from_iter(parts.iter().map(String::as_str));
-    if let Some(RelationRef::Composite(_)) = catalog.resolve(view.database_id, &view.search_path, &names)? {
-        return Err(SqlError::unsupported("a comment on an attribute of a type"));
+    if let Some(RelationRef::Composite(id)) = catalog.resolve_for(&view, &names)?
+        && let Some(ty) = catalog.type_by_id(id)
+    {
+        let found = ty.numbered_attributes().find(|(_, field)| field.name == column);
+        return found.map(|(number, _)| ObjectAddress::new(id, Part::Column(number))).ok_or_else(|| {
+            let message = format!("column \"{column}\" of relation \"{}\" does not exist", ty.name);
+            SqlError::new(code::UNDEFINED_COLUMN, message)
+        });
     }
 
     let table = find_relation(&catalog, &view, &parts)?;

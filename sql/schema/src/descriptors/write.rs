@@ -96,6 +96,8 @@ impl Ddl<'_> {
         if let Descriptor::Table(table) = &mut descriptor {
             table.version += 1;
             table.prune_comments();
+        } else if let Descriptor::Type(ty) = &mut descriptor {
+            ty.prune_comments();
         }
         let (id, schema_id) = (descriptor.id(), descriptor.schema_id());
         Box::pin(state.writer.put(&transaction, descriptor)).await?;

@@ -44,6 +44,7 @@ pub(crate) async fn ensure(ddl: &mut Ddl<'_>, database_id: u32, regions: &mut Da
         acl: Acl::default(),
         definition: TypeDefinition::Enum(labels.collect()),
         dropped_attributes: Vec::new(),
+        part_comments: Vec::new(),
         array_dimensions: Vec::new(),
         named_types: Vec::new(),
         named_at_version: ddl.naming_version(),

@@ -94,6 +94,7 @@ fn new_type(ddl: &Ddl<'_>, id: u32, (schema_id, name): (u32, String), definition
         acl: Acl::default(),
         definition,
         dropped_attributes: Vec::new(),
+        part_comments: Vec::new(),
         array_dimensions: Vec::new(),
         named_types: Vec::new(),
         named_at_version: ddl.naming_version(),

@@ -90,7 +90,7 @@ visit_fields! {
 
     TypeDescriptor {
         ids: [id: Own, schema_id: Reference, owner: Role, named_types: Reference],
-        nested: [acl, definition],
+        nested: [acl, definition, part_comments],
         plain: [name, dropped_attributes, array_dimensions, named_at_version, comment]
     }
     EnumLabel { ids: [id: Own], nested: [], plain: [label, key, sort_order] }

@@ -6,7 +6,7 @@ use sql_types::{Datum, PgType};
 use super::{Compute, Definition, PrintFunction, oid_argument, optional, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::builtin::built_in_type_name;
-use crate::pg_catalog::comments::comment_on;
+use crate::pg_catalog::comments::{comment_on, comment_on_attribute};
 use crate::pg_catalog::context::Relation;
 use crate::{IndexMethod, TablePart};
 
@@ -55,9 +55,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("obj_description", PgType::Text, (1, 2), object_description),
     strict("shobj_description", PgType::Text, (2, 2), object_description),
     strict("col_description", PgType::Text, (2, 2), |context, arguments| {
-        let table = relation_argument(context, arguments, 0).and_then(|oid| context.catalog.table(oid));
-        let part = oid_argument(arguments, 1).map(|id| if id == 0 { TablePart::Whole } else { TablePart::Column(id) });
-        optional(table.zip(part).and_then(|(table, part)| table.comment(part)))
+        let column = relation_argument(context, arguments, 0).zip(oid_argument(arguments, 1));
+        optional(column.and_then(|(relation, number)| match context.catalog.table(relation) {
+            Some(table) => table.comment(if number == 0 { TablePart::Whole } else { TablePart::Column(number) }),
+            None => comment_on_attribute(context, relation, number),
+        }))
     }),
 ];
 
