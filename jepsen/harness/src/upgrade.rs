@@ -59,6 +59,8 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE spans (span interval) PARTITION BY LIST (span);
      CREATE TABLE endless_spans PARTITION OF spans FOR VALUES IN ('infinity')",
     "CREATE TYPE timed AS (span interval); CREATE VIEW endless_field AS SELECT '(infinity)'::timed AS field",
+    "CREATE OPERATOR FAMILY gated USING hash",
+    "CREATE TABLE compressed (body text COMPRESSION lz4)",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE VIEW any_one AS SELECT any_value(1)",

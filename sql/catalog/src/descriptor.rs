@@ -28,6 +28,7 @@ mod locale;
 mod naming;
 mod not_null;
 mod object;
+mod operator_group;
 mod ownership;
 mod pending;
 mod region;
@@ -62,6 +63,7 @@ pub use not_null::NotNullConstraint;
 pub use object::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
+pub use operator_group::{ClassDefinition, GroupMember, MemberSlot, OperatorGroup};
 pub use pending::{PendingChange, Shadow, ShadowState};
 pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
@@ -116,6 +118,9 @@ pub enum Descriptor {
     /// An event trigger.
     #[serde(rename = "event_trigger")]
     EventTrigger(EventTriggerDescriptor),
+    /// An operator family or an operator class.
+    #[serde(rename = "operator_group")]
+    OperatorGroup(OperatorGroup),
     /// A cast. It is stored as a routine.
     #[serde(skip)]
     Cast(CastDescriptor),

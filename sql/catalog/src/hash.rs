@@ -9,7 +9,8 @@ use sql_error::stack::level;
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Encoding, JsonKind, JsonbRef, Numeric, PgType, Span, UserKind, char_byte, encode_binary};
 
-const PARTITION_SEED: u64 = 0x7A5B_2236_7996_DCFD;
+/// The seed of the hashes that select a partition.
+pub const PARTITION_SEED: u64 = 0x7A5B_2236_7996_DCFD;
 const JSON_ARRAY: u64 = 0x4000_0000_4000_0000;
 const JSON_OBJECT: u64 = 0x2000_0000_2000_0000;
 const MICROS_PER_DAY: i64 = 86_400_000_000;
@@ -38,15 +39,10 @@ pub fn is_hashable_in_version_5(ty: PgType) -> bool {
     }
 }
 
-/// The hash whose remainder selects a partition.
-///
-/// # Errors
-/// As [`hash_value`].
-pub fn hash_partition_key<'a>(key: impl IntoIterator<Item = (&'a Datum, PgType)>) -> Result<u64, SqlError> {
-    key.into_iter().filter(|(value, _)| !value.is_null()).try_fold(0, |combined: u64, (value, ty)| {
-        let terms = [hash_value(value, ty, PARTITION_SEED)?, 0x49A0_F4DD_15E5_A8E3, combined << 54, combined >> 7];
-        Ok(combined ^ terms.into_iter().fold(0, u64::wrapping_add))
-    })
+/// Adds the hash of a value to that of a partition key, which starts at 0.
+pub(crate) fn add_to_hash(combined: u64, hash: u64) -> u64 {
+    let terms = [hash, 0x49A0_F4DD_15E5_A8E3, combined << 54, combined >> 7];
+    combined ^ terms.into_iter().fold(0, u64::wrapping_add)
 }
 
 /// The 64-bit hash of a value. With seed 0, its low half is the 32-bit hash.

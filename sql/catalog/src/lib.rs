@@ -114,6 +114,7 @@ pub use descriptor::{BuiltIn, BuiltInAcls};
 pub use descriptor::{
     CastDescriptor, CatalogObject, Header, HeaderMut, IdKind, Kind, Parent, Variant, VisitIds, Visitor,
 };
+pub use descriptor::{ClassDefinition, GroupMember, MemberSlot, OperatorGroup};
 pub use descriptor::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };

@@ -10,7 +10,7 @@ use sql_error::SqlError;
 use sql_types::{Datum, KeyCollation, PgType, compare};
 
 use crate::definition::Constant;
-use crate::hash::hash_partition_key;
+use crate::hash::{PARTITION_SEED, add_to_hash, hash_value};
 use crate::string_order::{OrderRules, StringOrder};
 use crate::{
     Catalog, ColumnDescriptor, PartitionBound, PartitionStrategy, RangeDatum, Table, TableDescriptor, TextRules,
@@ -24,6 +24,8 @@ pub struct PartitionMap {
     /// Bounds and ranges hold the sort keys of a column that has an order.
     orders: Vec<Option<StringOrder>>,
     rules: TextRules,
+    /// As [`crate::PartitionKey::classes`].
+    classes: Vec<u32>,
     /// In the order of their bounds, with the default partition last.
     partitions: Vec<(Arc<Table>, Keys)>,
     /// All listed values in order, each with its partition.
@@ -123,6 +125,7 @@ impl PartitionMap {
             partitions: Vec::new(),
             orders: key_orders(catalog, parent)?,
             rules: parent.text_rules,
+            classes: key.classes.clone(),
             listed: Vec::new(),
             hashed: BTreeMap::new(),
         };
@@ -271,7 +274,13 @@ impl PartitionMap {
             }
             *ty = if matches!(key[at], Datum::Array(_)) { PgType::ByteaArray } else { PgType::Bytea };
         }
-        hash_partition_key(key.iter().zip(types))
+
+        let present = key.iter().zip(types).enumerate().filter(|(_, (value, _))| !value.is_null());
+        let mut hashes = present.map(|(at, (value, ty))| match value {
+            Datum::Int8(hash) if self.classes.get(at).is_some_and(|class| *class != 0) => Ok(hash.cast_unsigned()),
+            _ => hash_value(value, ty, PARTITION_SEED),
+        });
+        hashes.try_fold(0, |combined, hash| Ok(add_to_hash(combined, hash?)))
     }
 
     fn index_of(&self, key: &[Datum]) -> Result<Option<usize>, SqlError> {

@@ -81,7 +81,7 @@ fn satisfies(call: &Call<'_>, args: &[Datum]) -> Result<Datum, SqlError> {
         return invalid(&format!("\"{}\" is not a hash partitioned table", table.name));
     }
 
-    let types = Vec::from_iter(table.partition_columns().map(|column| column.ty));
+    let types = Vec::from_iter(table.declared_partition_columns().map(|(column, _)| column.ty));
     if types.len() != key.len() {
         return invalid(&format!(
             "the partition key has {} columns, but {} values were provided",
@@ -95,6 +95,10 @@ fn satisfies(call: &Call<'_>, args: &[Datum]) -> Result<Datum, SqlError> {
             return invalid(&format!("{expected}, but supplied value is of type {given}"));
         }
     }
+    if table.declared_partition_columns().any(|(_, class)| class.is_some()) {
+        return Err(SqlError::unsupported("satisfies_hash_partition for a key with a user-defined operator class"));
+    }
+
     let hash = PartitionMap::of_some(call.context.catalog, table, [])?.hash(key)?;
     Ok(Datum::Bool(hash % *modulus as u64 == *remainder as u64))
 }

@@ -157,6 +157,11 @@ fn of_object(statement: &ObjectStatement) -> String {
         ObjectStatement::AlterSequence { .. } => "ALTER SEQUENCE",
         ObjectStatement::EventTrigger(EventTriggerStatement::Create { .. }) => "CREATE EVENT TRIGGER",
         ObjectStatement::EventTrigger(EventTriggerStatement::SetFiring { .. }) => "ALTER EVENT TRIGGER",
+        ObjectStatement::OperatorGroup(_, action) => match **action {
+            crate::OperatorGroupAction::CreateFamily => "CREATE OPERATOR FAMILY",
+            crate::OperatorGroupAction::CreateClass { .. } => "CREATE OPERATOR CLASS",
+            _ => "ALTER OPERATOR FAMILY",
+        },
         ObjectStatement::SetLargeObjectOwner { .. } => "ALTER LARGE OBJECT",
         ObjectStatement::CreateDatabase { .. } => "CREATE DATABASE",
         ObjectStatement::AlterRegions { .. }

@@ -32,6 +32,7 @@ mod maintenance;
 mod merge;
 mod names;
 mod operand;
+mod operator_group;
 mod partition;
 mod peers;
 mod plpgsql;

@@ -49,6 +49,7 @@ mod job_statement;
 mod levels;
 mod lexer;
 mod object_statement;
+mod operator_group_statement;
 mod parse;
 mod partition_clause;
 pub mod plpgsql;
@@ -89,6 +90,7 @@ pub use object_statement::{
     HeaderChange, IdentityChange, NamedPart, ObjectStatement, ObjectTarget, SequenceChange, SequenceClauses,
     StatisticsStatement,
 };
+pub use operator_group_statement::{MemberSyntax, OperatorGroupAction, OperatorGroupName, SlotSyntax};
 pub use parse::{
     parse, parse_counted, parse_expression, parse_plpgsql, parse_type, parse_view, position_of, string_literals,
     with_standard_strings,

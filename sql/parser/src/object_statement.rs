@@ -39,6 +39,8 @@ pub enum ObjectStatement {
     RefreshCollationVersion(Ident),
     /// About event triggers.
     EventTrigger(crate::EventTriggerStatement),
+    /// About operator families and operator classes.
+    OperatorGroup(crate::OperatorGroupName, Box<crate::OperatorGroupAction>),
     /// `ALTER LARGE OBJECT oid OWNER TO owner`.
     SetLargeObjectOwner { id: u32, owner: Owner },
     /// About roles, privileges and policies.
@@ -107,6 +109,8 @@ pub enum ObjectTarget {
     Role(Ident),
     /// A function or a procedure.
     Routine(RoutineName),
+    /// An operator family or an operator class.
+    OperatorGroup(crate::OperatorGroupName),
     /// The cast from one type to another.
     Cast([crate::TypeSyntax; 2]),
 
@@ -128,6 +132,8 @@ impl ObjectTarget {
             ObjectTarget::Column(_) => "column",
             ObjectTarget::Constraint(..) | ObjectTarget::DomainConstraint(..) => "constraint",
             ObjectTarget::Role(_) => "role",
+            ObjectTarget::OperatorGroup(group) if group.is_class => "operator class",
+            ObjectTarget::OperatorGroup(_) => "operator family",
             ObjectTarget::Cast(_) => "cast",
             ObjectTarget::Part(part) if part.is_trigger => "trigger",
             ObjectTarget::Part(_) => "policy",

@@ -78,6 +78,12 @@ pub fn identify(context: &Context, object: ObjectAddress) -> Option<ObjectIdenti
                 ..in_database(entry, "cast", "")
             }
         }
+        (Descriptor::OperatorGroup(group), _) => {
+            let mut own = in_schema(context, entry, kind.word, group.schema_id, name);
+            own.identity += &format!(" USING {}", group.method.name());
+            own.names.insert(0, group.method.name().to_owned());
+            own
+        }
         (Descriptor::Schema(_), _) => in_database(entry, kind.word, &schema_name(context, id)),
         (Descriptor::Extension(_), _) | (_, Parent::Database(_)) => in_database(entry, kind.word, name),
         (_, Parent::Schema(schema_id)) => in_schema(context, entry, kind.word, schema_id, name),

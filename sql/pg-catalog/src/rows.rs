@@ -173,6 +173,8 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_enum" => user_types::pg_enum,
         "pg_range" => user_types::pg_range,
         "pg_am" => operator_class::pg_am,
+        "pg_amop" => operator_class::pg_amop,
+        "pg_amproc" => operator_class::pg_amproc,
         "pg_opclass" => operator_class::pg_opclass,
         "pg_opfamily" => operator_class::pg_opfamily,
         "pg_depend" => depend::pg_depend,

@@ -32,6 +32,7 @@ use crate::placement::region::database::alter_regions;
 use crate::routines::aggregate::create_aggregate;
 use crate::routines::cast::create_cast;
 use crate::routines::operator::{alter_operator, create_operator};
+use crate::routines::operator_group;
 use crate::routines::routine::{alter_routine, create_routine};
 use crate::tables::alter::alter_table;
 use crate::tables::create::{create_table, create_table_as};
@@ -207,6 +208,7 @@ async fn run_object_statement(
             Box::pin(crate::types::schema_object::run(ddl, statement, *class, about)).await
         }
         ObjectStatement::EventTrigger(about) => Box::pin(crate::routines::event_trigger::run(ddl, about)).await,
+        ObjectStatement::OperatorGroup(name, action) => Box::pin(operator_group::run(ddl, name, action)).await,
         ObjectStatement::SetLargeObjectOwner { id, owner } => {
             Box::pin(crate::objects::ownership::set_large_object_owner(ddl, *id, owner)).await
         }

@@ -29,6 +29,12 @@ impl Descriptor {
                 let owner = sequence.owned_by.map(|(table, column)| ObjectAddress::new(table, Part::Column(column)));
                 edges.add(Part::Whole, owner, Auto);
             }
+            Descriptor::OperatorGroup(group) => {
+                let mut rest = group.clone();
+                let family = rest.class.as_mut().map(|class| std::mem::take(&mut class.family));
+                edges.add(Part::Whole, family.map(ObjectAddress::whole), Auto);
+                edges.references(Descriptor::OperatorGroup(rest));
+            }
             Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => {}
             other => edges.references(other.clone()),
         }
@@ -203,6 +209,8 @@ impl Collector {
         for id in table.partition_inputs() {
             self.add_own(Part::Column(id), Part::Whole, Internal);
         }
+        let classes = table.partition_key.iter().flat_map(|key| &key.classes);
+        self.add(Part::Whole, classes.filter_map(|id| user_object(*id)), Normal);
         for expression in table.partition_columns().filter_map(|column| column.generated.as_ref()) {
             let referenced = referenced_objects(table.id, expression).into_iter();
             self.add(Part::Whole, referenced.filter(|object| object.descriptor != table.id), Normal);

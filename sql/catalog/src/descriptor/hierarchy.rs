@@ -21,6 +21,10 @@ pub struct PartitionKey {
     /// The order of each column's strings. Empty if all compare by bytes.
     #[serde(rename = "collations", default, skip_serializing_if = "Vec::is_empty")]
     pub collations: Vec<KeyCollation>,
+    /// The OID of each column's user-defined hash operator class, or 0. Empty if none has one. Such a column is virtual,
+    /// and computes the class's hash of one stored column. Needs cluster version 6.
+    #[serde(rename = "classes", default, skip_serializing_if = "Vec::is_empty")]
+    pub classes: Vec<u32>,
 }
 
 /// How rows are assigned to partitions.
@@ -123,6 +127,15 @@ impl TableDescriptor {
     /// The columns of its partition key, in order. Empty unless it is partitioned.
     pub fn partition_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
         self.partition_key.iter().flat_map(|key| &key.columns).filter_map(|id| self.column_by_id(*id))
+    }
+
+    /// The same as they were declared, each with the OID of its user-defined operator class.
+    pub fn declared_partition_columns(&self) -> impl Iterator<Item = (&ColumnDescriptor, Option<u32>)> {
+        self.partition_columns().enumerate().map(|(at, column)| {
+            let class = self.partition_key.as_ref().and_then(|key| key.classes.get(at).copied()).filter(|id| *id != 0);
+            let hashed = class.and(column.generated.as_ref()).and_then(|hash| hash.own_columns().first().copied());
+            (hashed.and_then(|id| self.column_by_id(id)).unwrap_or(column), class)
+        })
     }
 
     /// The collation of the partition key's column at this position.

@@ -4,8 +4,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     CastDescriptor, CatalogObject, DatabaseDescriptor, Descriptor, EventTriggerDescriptor, ExtensionDescriptor,
-    RoleDescriptor, RoutineDescriptor, SchemaDescriptor, SchemaObject, SequenceDescriptor, TableDescriptor,
-    TypeDescriptor,
+    OperatorGroup, RoleDescriptor, RoutineDescriptor, SchemaDescriptor, SchemaObject, SequenceDescriptor,
+    TableDescriptor, TypeDescriptor,
 };
 
 /// The type in one variant of [`Descriptor`].
@@ -64,6 +64,7 @@ variants! {
     Extension(ExtensionDescriptor),
     Cast(CastDescriptor),
     EventTrigger(EventTriggerDescriptor),
+    OperatorGroup(OperatorGroup),
 }
 
 impl Serialize for Descriptor {

@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use sql_context::names::is_named;
 
 use super::{Catalog, differing, paired_with};
-use crate::{CatalogObject, Descriptor, Header, Parent, Variant};
+use crate::{CatalogObject, Descriptor, Header, IndexMethod, OperatorGroup, Parent, Variant};
 
 /// The objects whose kinds need no index of their own, by [`Variant::NAME`] and OID.
 #[derive(Clone, Debug, Default)]
@@ -81,6 +81,20 @@ impl Catalog {
     pub fn object_named(&self, parent_id: u32, kind: &str, name: &str) -> Option<Header<'_>> {
         let mut contents = paired_with(&self.contents, parent_id).filter_map(|id| self.header(id));
         contents.find(|object| object.kind.word == kind && !object.name.is_empty() && is_named(object.name, name))
+    }
+
+    /// The user-defined operator class or family of this name in a schema.
+    pub fn operator_group_in(
+        &self,
+        schema_id: u32,
+        is_class: bool,
+        name: &str,
+        method: IndexMethod,
+    ) -> Option<&OperatorGroup> {
+        self.all::<OperatorGroup>(self.schema_by_id(schema_id)?.database_id).find(|group| {
+            (group.schema_id, group.class.is_some(), group.method) == (schema_id, is_class, method)
+                && group.name == name
+        })
     }
 
     fn database_above(&self, parent: Parent) -> Option<u32> {

@@ -49,6 +49,7 @@ fn descriptors() {
             Extension(golden.json("ExtensionDescriptor", extension)),
     Cast(cast()),
             EventTrigger(event_trigger(golden)),
+            OperatorGroup(operator_group(golden)),
         };
     golden.json_variants(descriptors);
 }
@@ -129,6 +130,23 @@ fn a_cast_is_decoded_from_the_operator_that_stores_it() {
 
     assert!(stored.starts_with(r#"{"routine":{"id":1,"schema_id":2,"name":"::","#), "{stored}");
     assert_eq!(serde_json::from_str::<Descriptor>(&stored).unwrap(), Descriptor::Cast(cast()));
+}
+
+fn operator_group(golden: &mut Golden) -> sql_catalog::OperatorGroup {
+    let class = sql_catalog::ClassDefinition { family: 3, input: PgType::Int4, storage: None };
+    let slot = golden.json("MemberSlot", class.hash_function());
+    let member = golden.json("GroupMember", sql_catalog::GroupMember { id: 4, slot, object: 5, sort_family: None });
+    let group = sql_catalog::OperatorGroup {
+        id: 1,
+        schema_id: 2,
+        name: "plain".into(),
+        owner: 10,
+        method: sql_catalog::IndexMethod::Hash,
+        class: Some(golden.json("ClassDefinition", class)),
+        members: vec![member],
+        comment: None,
+    };
+    golden.json("OperatorGroup", group)
 }
 
 fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {

@@ -98,10 +98,16 @@ fn hierarchy(golden: &mut Golden) {
 
     let key = golden.json(
         "PartitionKey",
-        PartitionKey { strategy: PartitionStrategy::List, columns: vec![1], collations: Vec::new() },
+        PartitionKey {
+            strategy: PartitionStrategy::List,
+            columns: vec![1],
+            collations: Vec::new(),
+            classes: Vec::new(),
+        },
     );
     let collations = vec![sql_types::KeyCollation::new(None, sql_types::Collator::new("sv", true).ok())];
     golden.json("PartitionKey, with a collation", PartitionKey { collations, ..key.clone() });
+    golden.json("PartitionKey, with a class", PartitionKey { classes: vec![5], ..key.clone() });
     let table = TableDescriptor {
         parents: vec![2],
         partition_bound: Some(PartitionBound::Default),

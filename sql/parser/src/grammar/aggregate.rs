@@ -52,9 +52,6 @@ impl Grammar<'_, '_> {
     }
 
     pub(super) fn aggregate_or_operator(&mut self) -> Result<ObjectClass> {
-        if self.peek_nth(2) != "." {
-            self.refuse_any("a user-defined ", &["operator class", "operator family"])?;
-        }
         self.one_of([("aggregate", ObjectClass::Aggregate), ("operator", ObjectClass::Operator)])
     }
 
@@ -101,7 +98,7 @@ impl Grammar<'_, '_> {
     }
 
     /// `[schema.]symbol`.
-    fn operator_symbol(&mut self) -> Result<ObjectName> {
+    pub(super) fn operator_symbol(&mut self) -> Result<ObjectName> {
         let mut parts = Vec::new();
         while self.at_name() {
             parts.push(self.name()?);

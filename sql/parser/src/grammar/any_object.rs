@@ -49,6 +49,10 @@ impl Grammar<'_, '_> {
             None if self.take("large object") => ObjectTarget::LargeObject(self.large_object_id()?),
             None if self.take("role") => ObjectTarget::Role(self.unreserved_word()?),
             None if let Some(class) = self.routine_class() => ObjectTarget::Routine(self.routine_name(class)?),
+            None if self.at_operator_group() => {
+                let is_class = self.operator_group_kind()?;
+                ObjectTarget::OperatorGroup(self.operator_group_name(is_class)?)
+            }
             None if matches!(self.peek(), "aggregate" | "operator") => {
                 ObjectTarget::Routine(self.aggregate_or_operator_name()?)
             }
@@ -79,6 +83,10 @@ impl Grammar<'_, '_> {
             }
             _ if let Some(class) = self.routine_class() => {
                 (self.if_exists(), self.list(|grammar| grammar.routine_name(class).map(ObjectTarget::Routine))?)
+            }
+            _ if self.at_operator_group() => {
+                let is_class = self.operator_group_kind()?;
+                (self.if_exists(), vec![ObjectTarget::OperatorGroup(self.operator_group_name(is_class)?)])
             }
             "aggregate" | "operator" => {
                 let class = self.aggregate_or_operator()?;
@@ -117,7 +125,7 @@ impl Grammar<'_, '_> {
         Ok(ObjectStatement::Alter { target: ObjectTarget::Routine(routine), change })
     }
 
-    fn header_change(&mut self, new_name: fn(&mut Self) -> Result<Ident>) -> Result<HeaderChange> {
+    pub(super) fn header_change(&mut self, new_name: fn(&mut Self) -> Result<Ident>) -> Result<HeaderChange> {
         match self.peek() {
             "rename" => self.expect("rename to").and_then(|()| new_name(self)).map(HeaderChange::Rename),
             "set" => self.expect("set schema").and_then(|()| self.name()).map(HeaderChange::SetSchema),

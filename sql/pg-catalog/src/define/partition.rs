@@ -2,7 +2,7 @@
 
 use sql_catalog::definition::Constant;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{ColumnDescriptor, PartitionBound, RangeDatum, Table};
+use sql_catalog::{ColumnDescriptor, OperatorGroup, PartitionBound, RangeDatum, Table};
 use sql_context::names::quote_identifier;
 use sql_types::PgType;
 
@@ -12,8 +12,18 @@ use crate::deparse::{self, Style};
 /// The text after PARTITION BY.
 pub(crate) fn key(context: &Context, table: &Table) -> Option<String> {
     let strategy = table.partition_key.as_ref()?.strategy.name().to_uppercase();
-    let keys = table.partition_columns().map(|column| Printer(context).index_key(table, column, Style::Plain));
-    Some(format!("{strategy} ({})", list(keys.map(|(key, collate)| key + &collate))))
+    let keys = table.declared_partition_columns().map(|(column, class)| {
+        let (key, collate) = Printer(context).index_key(table, column, Style::Plain);
+        let class = class.and_then(|id| context.catalog.get::<OperatorGroup>(id));
+        match class {
+            Some(class) if context.is_operator_group_visible(class) => {
+                format!("{key} {}", quote_identifier(&class.name))
+            }
+            Some(class) => format!("{key} {}", context.name_in_schema(class.schema_id, &class.name)),
+            None => key + &collate,
+        }
+    });
+    Some(format!("{strategy} ({})", list(keys)))
 }
 
 /// `FOR VALUES …` or `DEFAULT`.
@@ -66,7 +76,8 @@ impl<'a> Conditions<'a> {
             Some(expression) => (Printer(context).expression(expression, Some(parent)), column.ty),
             None => (quote_identifier(&column.name), column.ty),
         };
-        Conditions { context, parent: parent.id, keys: parent.partition_columns().map(key).collect() }
+        let keys = parent.declared_partition_columns().map(|(column, _)| key(column)).collect();
+        Conditions { context, parent: parent.id, keys }
     }
 
     fn of(&self, bound: &PartitionBound) -> Vec<String> {

@@ -90,6 +90,13 @@ fn add_table(context: &Context, table: &Table, all: &mut Vec<Dependency>) {
 fn add_others(context: &Context, all: &mut Vec<Dependency>) {
     all.extend(context.composites().map(|ty| (("pg_class", ty.relation_id(), 0), ("pg_type", ty.id, 0), 'i')));
 
+    // pg_dump finds the members of a class or a family by these rows.
+    for (group, member) in super::operator_class::members(context) {
+        let own = (if member.slot.is_operator { "pg_amop" } else { "pg_amproc" }, member.id, 0);
+        let (holder, kind) = if group.class.is_some() { ("pg_opclass", 'i') } else { ("pg_opfamily", 'a') };
+        all.push((own, (holder, group.id, 0), kind));
+    }
+
     let plpgsql = ("pg_language", Language::Plpgsql.entry().1, 0);
     all.push((plpgsql, ("pg_extension", sql_catalog::Extension::PLPGSQL.1, 0), 'e'));
     for routine in context.routines().filter(|routine| routine.language == Language::Plpgsql) {

@@ -33,10 +33,9 @@ pub(super) fn pg_partitioned_table(table: &SystemTable, context: &Context) -> Ve
     );
     for user in context.tables() {
         let Some(key) = &user.partition_key else { continue };
-        let vector = |ty, value: fn(&ColumnDescriptor) -> Datum| {
-            Datum::vector(ty, user.partition_columns().map(value).collect())
-        };
-        let expressions = user.partition_columns().filter_map(|column| column.generated.as_ref());
+        let columns = || user.declared_partition_columns().map(|(column, _)| column);
+        let vector = |ty, value: fn(&ColumnDescriptor) -> Datum| Datum::vector(ty, columns().map(value).collect());
+        let expressions = columns().filter_map(|column| column.generated.as_ref());
         let expressions =
             Vec::from_iter(expressions.map(|expression| Printer(context).expression(expression, Some(user))));
 
@@ -58,10 +57,12 @@ pub(super) fn pg_partitioned_table(table: &SystemTable, context: &Context) -> Ve
 /// class after those of their keys.
 fn key_classes(context: &Context, table: &TableDescriptor) -> Vec<u32> {
     let is_hash = table.partition_key.as_ref().is_some_and(|key| key.strategy == PartitionStrategy::Hash);
-    let mut classes = Vec::from_iter(table.partition_columns().map(|column| match column.ty.category() {
-        'E' if is_hash => ENUM_HASH_CLASS,
-        _ => OperatorClass::find(IndexMethod::Btree, column.ty, None).map_or(0, |class| class.id),
-    }));
+    let mut classes =
+        Vec::from_iter(table.declared_partition_columns().map(|(column, class)| match column.ty.category() {
+            _ if let Some(class) = class => class,
+            'E' if is_hash => ENUM_HASH_CLASS,
+            _ => OperatorClass::find(IndexMethod::Btree, column.ty, None).map_or(0, |class| class.id),
+        }));
 
     if !classes.contains(&ENUM_HASH_CLASS)
         && !has_portable_routing(&context.catalog, context.session.database_id, table)

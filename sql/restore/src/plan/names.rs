@@ -126,6 +126,11 @@ fn check_free(catalog: &Catalog, object: &Descriptor) -> Result<(), SqlError> {
         {
             (code::DUPLICATE_OBJECT, OTHER_DATABASE)
         }
+        Descriptor::OperatorGroup(new)
+            if catalog.operator_group_in(new.schema_id, new.class.is_some(), &new.name, new.method).is_none() =>
+        {
+            return Ok(());
+        }
         Descriptor::Table(_) | Descriptor::Sequence(_) | Descriptor::Type(_) | Descriptor::Routine(_) => return Ok(()),
         _ if has_namesake() => (code::DUPLICATE_OBJECT, OTHER_DATABASE),
         _ => return Ok(()),

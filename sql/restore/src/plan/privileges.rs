@@ -260,6 +260,7 @@ fn superuser_feature(object: &Descriptor) -> Option<String> {
         Descriptor::Extension(extension) if !Extension::named(&extension.name).is_some_and(Extension::is_trusted) => {
             Some("is not trusted".to_owned())
         }
+        Descriptor::OperatorGroup(_) => Some("can be defined only by a superuser".to_owned()),
         Descriptor::Cast(_) => Some("applies to all roles".to_owned()),
         Descriptor::Routine(routine) if routine.hints.is_leakproof => Some("is LEAKPROOF".to_owned()),
         Descriptor::Routine(routine) => restricted(&routine.settings),

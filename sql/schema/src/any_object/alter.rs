@@ -12,7 +12,7 @@ use crate::names::require_create;
 use crate::objects::extension;
 use crate::objects::ownership::{is_role, own_role, require_may_own, require_on_database};
 use crate::objects::schema::{check_schema_rename, new_schema, stays_in_schema};
-use crate::routines::routine;
+use crate::routines::{operator_group, routine};
 use crate::types::user_type;
 
 /// Whether a change has no effect, and so needs no ownership.
@@ -90,6 +90,7 @@ fn check_name_is_free(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result<(), SqlE
     match object {
         Descriptor::Extension(moved) => extension::check_move(ddl, moved),
         Descriptor::Routine(named) => routine::check_signature_is_free(&ddl.context(), named),
+        Descriptor::OperatorGroup(own) => operator_group::check_name_is_free(&ddl.context(), own, own.class.is_some()),
         Descriptor::Schema(schema) => check_schema_rename(ddl, schema),
         Descriptor::Type(ty) => user_type::check_name_is_free(&catalog, ty),
         Descriptor::Object(own) if catalog.object_in(own.schema_id, own.class(), &own.name).is_some() => {

@@ -15,6 +15,7 @@ use crate::names::resolve;
 use crate::objects::extension::extension_named;
 use crate::objects::schema::{database_named, schema_named};
 use crate::routines::cast::cast_named;
+use crate::routines::operator_group::group_named;
 use crate::routines::routine::{routine_named, routine_to_drop};
 use crate::tables::alter::constraint_named;
 use crate::tables::statistics::find_statistics;
@@ -55,6 +56,10 @@ pub(super) async fn find(
         ObjectTarget::LargeObject(_) => return Err(SqlError::internal("a large object has no descriptor")),
         ObjectTarget::Role(name) => role_to_change(ddl, &Owner::Ident(name.clone())).await?.id,
         ObjectTarget::Cast(types) => cast_named(ddl, types).await?,
+        ObjectTarget::OperatorGroup(name) => {
+            ddl.begin_ddl().await?;
+            group_named(&ddl.context(), name)?.id
+        }
         ObjectTarget::Routine(name) => {
             ddl.begin_ddl().await?;
             match action {

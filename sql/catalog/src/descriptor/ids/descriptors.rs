@@ -4,7 +4,7 @@ use crate::descriptor::visit::{IdKind, Ids, VisitIds, Visitor, visit_fields};
 use crate::{
     Abbreviation, Acl, AclItem, BaseRelation, CheckDescriptor, ColumnDescriptor, ConstraintTrigger, Counter,
     DatabaseDescriptor, DatabaseRegions, DefaultPrivileges, Dependency, DomainDefinition, EnumLabel,
-    ExtensionDescriptor, ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PolicyDescriptor,
+    ExtensionDescriptor, ForeignKeyDescriptor, IndexDescriptor, Membership, Parameter, PartitionKey, PolicyDescriptor,
     RoleDescriptor, RoutineDescriptor, RoutineType, RowSecurity, SchemaDescriptor, SequenceDescriptor, StandardBody,
     StatisticsDescriptor, TableDescriptor, TablePart, TriggerDescriptor, TypeDefinition, TypeDescriptor, Updatability,
     ViewDefinition,
@@ -30,11 +30,12 @@ visit_fields! {
         ids: [id: Own, schema_id: Reference, owner: Role, deep_jsonb_indexes: Own, parents: Reference,
             of_type: Reference],
         nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
-            comments, partition_bound],
+            comments, partition_bound, partition_key],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
-            is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock, partition_key,
+            is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock,
             text_rules, is_detach_pending, named_at_version]
     }
+    PartitionKey { ids: [classes: Reference], nested: [], plain: [strategy, columns, collations] }
     // `missing` is a value, and is translated like those of rows.
     ColumnDescriptor {
         ids: [sequence_id: Reference],

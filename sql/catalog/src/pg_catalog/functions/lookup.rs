@@ -129,6 +129,11 @@ fn visible(context: &Context, table: &str, arguments: &[Datum]) -> Datum {
         return Datum::Bool(context.is_object_visible(object));
     }
 
+    let group = oid_argument(arguments, 0).and_then(|id| context.catalog.get::<crate::OperatorGroup>(id));
+    if let Some(group) = group.filter(|group| crate::OperatorGroup::kind(group.class.is_some()).system_table == table) {
+        return Datum::Bool(context.is_operator_group_visible(group));
+    }
+
     let is_from_extension = |id: u32| {
         matches!(table, "pg_opclass" | "pg_opfamily") && context.extension_classes().any(|(class, _)| class.id == id)
     };

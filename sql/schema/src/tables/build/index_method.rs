@@ -85,6 +85,11 @@ impl TableBuilder<'_> {
             return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
         }
 
+        if let Some(name) = name.filter(|_| OperatorClass::of_column(index, column).is_err())
+            && self.context.operator_groups().any(|group| group.class.is_some() && group.name == name)
+        {
+            return Err(SqlError::unsupported(format!("an index with the user-defined operator class {name}")));
+        }
         if index.is_inverted() || name.is_some() {
             OperatorClass::of_column(index, column)?;
         }

@@ -1,18 +1,21 @@
 //! The PARTITION BY clause of CREATE TABLE.
 
-use sql_bind::{Site, name_parts, normalize};
+use sql_bind::{Binder, Site, name_parts, normalize};
 use sql_catalog::definition::{NodeKind, StoredDefinition};
-use sql_catalog::hash::{is_hashable, is_hashable_in_version_5};
+use sql_catalog::hash::{PARTITION_SEED, is_hashable, is_hashable_in_version_5};
 use sql_catalog::partition_map::key_orders;
-use sql_catalog::pg_catalog::OperatorClass;
-use sql_catalog::{ColumnDescriptor, IndexMethod, PartitionKey, PartitionStrategy, TextRules};
+use sql_catalog::pg_catalog::{FunctionEntry, OperatorClass, input_type};
+use sql_catalog::{
+    ColumnDescriptor, IndexMethod, OperatorGroup, PG_CATALOG_OID, PartitionKey, PartitionStrategy, TextRules,
+};
+use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
-use sql_parser::PartitionByClause;
+use sql_parser::{PartitionByClause, parse_expression};
 use sql_types::{KeyCollation, PgType};
 use sqlparser::ast::{Expr, ObjectName};
 
 use super::{TableBuilder, name_of_column};
-use crate::definitions::{draft, resolver, uses_whole_row};
+use crate::definitions::{draft, functions, resolver, uses_whole_row};
 use crate::tables::inheritance::{invalid_object, invalid_table};
 use crate::types::user_type::is_pseudo_type;
 
@@ -39,11 +42,19 @@ impl TableBuilder<'_> {
 
         let mut columns = Vec::new();
         let mut collations = Vec::new();
+        let mut classes = Vec::new();
         for key in &clause.keys {
-            let id = self.partition_column(&key.column.expr, columns.len() + 1)?;
+            let mut id = self.partition_column(&key.column.expr, columns.len() + 1)?;
+            let own_class = self.user_defined_class(key.operator_class.as_ref(), strategy)?;
+            if let Some(class) = &own_class {
+                id = self.add_hash_column(id, class)?;
+            }
+
             let column = self.table.column_by_id(id).expect("the column was just found or added");
-            check_type(column, strategy, key.operator_class.as_ref(), self.table.text_rules)?;
+            let built_in_class = key.operator_class.as_ref().filter(|_| own_class.is_none());
+            check_type(column, strategy, built_in_class, self.table.text_rules)?;
             columns.push(id);
+            classes.push(own_class.map_or(0, |class| class.id));
 
             // Lists and hashes depend only on equality.
             let own =
@@ -52,8 +63,13 @@ impl TableBuilder<'_> {
             collations.push(column.with_key_versions(key));
         }
 
+        if classes.iter().all(|class| *class == 0) {
+            classes.clear();
+        }
+        let without_collations = PartitionKey { strategy, columns, collations: Vec::new(), classes };
+
         // Collations within a value have versions too.
-        self.table.partition_key = Some(PartitionKey { strategy, columns: columns.clone(), collations: Vec::new() });
+        self.table.partition_key = Some(without_collations.clone());
         for (key, order) in collations.iter_mut().zip(key_orders(&self.context.catalog, &self.table)?) {
             if order.is_some() && key.collator.is_none() {
                 *key = key.with_all_versions();
@@ -63,8 +79,50 @@ impl TableBuilder<'_> {
         if collations.iter().all(KeyCollation::is_default) {
             collations.clear();
         }
-        self.table.partition_key = Some(PartitionKey { strategy, columns, collations });
+        self.table.partition_key = Some(PartitionKey { collations, ..without_collations });
         Ok(())
+    }
+
+    /// The class that a key names, if a user has defined it.
+    fn user_defined_class(
+        &self,
+        name: Option<&ObjectName>,
+        strategy: PartitionStrategy,
+    ) -> Result<Option<OperatorGroup>, SqlError> {
+        let Some(name) = name else { return Ok(None) };
+        match self.context.find_operator_group(true, &name_parts(name)?, method_of(strategy)) {
+            Ok(class) if strategy == PartitionStrategy::Hash => Ok(Some(class.clone())),
+            Ok(_) => Err(SqlError::unsupported(format!("{} partitioning by operator class {name}", strategy.name()))),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Adds a virtual column that hashes a stored one with the function of a class. Returns its ID.
+    fn add_hash_column(&mut self, column_id: u32, group: &OperatorGroup) -> Result<u32, SqlError> {
+        let (context, name) = (&self.context, &group.name);
+        let stored = self.table.column_by_id(column_id).filter(|column| !column.is_virtual());
+        let Some((column, class)) = stored.zip(group.class) else {
+            return Err(SqlError::unsupported("a user-defined operator class for an expression in a partition key"));
+        };
+        if ![column.full_type().declared().oid(), column.ty.oid(), input_type(column.ty)].contains(&class.input.oid()) {
+            let message = format!("operator class \"{name}\" does not accept data type {}", column.ty);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
+        }
+
+        let member = context.family_member(class.family, class.hash_function());
+        let function = member.and_then(|member| FunctionEntry::by_oid(&context.catalog, member.object));
+        let function = function
+            .ok_or_else(|| invalid_object(format!("operator class \"{name}\" is missing support function 2")))?;
+        let schema_id = context.catalog.routine(function.id).map_or(PG_CATALOG_OID, |routine| routine.schema_id);
+
+        let (function, column) = (context.name_in_schema(schema_id, &function.name), quote_identifier(&column.name));
+        let call = format!("{function}({column}::{}, {PARTITION_SEED})", context.type_name(class.input, -1));
+        let hash = parse_expression(&format!("CASE WHEN pg_catalog.num_nulls({column}) = 0 THEN {call} END"))?;
+
+        let table = draft(&self.table);
+        let (tree, bound) =
+            Binder::new(functions(context), "", &[]).resolve_expression(&hash, Site::PartitionKey(&table))?;
+        Ok(self.table.add_virtual_column(tree.into(), &bound.ty))
     }
 
     /// The ID of the column that a key names, or of a new virtual column for its expression.
@@ -106,13 +164,17 @@ impl TableBuilder<'_> {
     }
 }
 
+fn method_of(strategy: PartitionStrategy) -> IndexMethod {
+    if strategy == PartitionStrategy::Hash { IndexMethod::Hash } else { IndexMethod::Btree }
+}
+
 fn check_type(
     column: &ColumnDescriptor,
     strategy: PartitionStrategy,
     class: Option<&ObjectName>,
     rules: TextRules,
 ) -> Result<(), SqlError> {
-    let method = if strategy == PartitionStrategy::Hash { IndexMethod::Hash } else { IndexMethod::Btree };
+    let method = method_of(strategy);
     if let Some(class) = class
         && !OperatorClass::find(method, column.ty, name_parts(class)?.pop().as_deref())?.is_default
     {
