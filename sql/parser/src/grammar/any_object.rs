@@ -29,6 +29,22 @@ const NAMED_KINDS: &[NamedKind] = &[
     NamedKind { words: "type", is_qualified: true, actions: ALL_ACTIONS },
 ];
 
+/// The kinds of which users can create no object here, and whether their names may have a schema. DROP can still report
+/// that one does not exist.
+const ABSENT_KINDS: [(&str, bool); 11] = [
+    ("access method", false),
+    ("conversion", true),
+    ("foreign data wrapper", false),
+    ("foreign table", true),
+    ("language", false),
+    ("publication", false),
+    ("server", false),
+    ("subscription", false),
+    ("tablespace", false),
+    ("text search parser", true),
+    ("text search template", true),
+];
+
 impl Grammar<'_, '_> {
     /// `COMMENT ON kind name IS {'text' | NULL}`.
     pub(super) fn comment(&mut self) -> Result<StatementKind> {
@@ -97,6 +113,10 @@ impl Grammar<'_, '_> {
                 (self.if_exists(), vec![ObjectTarget::Part(self.named_part(is_trigger)?)])
             }
             _ if self.take("cast") => (self.if_exists(), vec![ObjectTarget::Cast(self.cast_types()?)]),
+            _ if let Some((words, is_qualified)) = ABSENT_KINDS.into_iter().find(|(words, _)| self.take(words)) => {
+                let kind = NamedKind { words, is_qualified, actions: &[] };
+                (self.if_exists(), self.list(|grammar| grammar.named_target(&kind))?)
+            }
             _ => return self.absent_object("DROP "),
         };
         Ok(StatementKind::Object(Box::new(ObjectStatement::Drop { targets, if_exists, cascade: self.cascades() })))

@@ -3,10 +3,12 @@
 use sql_bind::dml::find_column;
 use sql_bind::{find_relation, name_parts, normalize};
 use sql_catalog::dependency::{ObjectAddress, Part};
+use sql_catalog::pg_catalog::layout;
 use sql_catalog::{CatalogPart, NotNullConstraint, RelationRef};
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
 use sql_parser::{HeaderChange, ObjectTarget};
+use sql_pg_catalog::Selection;
 use sqlparser::ast::{ObjectName, ObjectType, Owner};
 
 use crate::access::role::role_to_change;
@@ -96,6 +98,12 @@ async fn named(
         _ if let Some(class) = ObjectClass::ALL.into_iter().find(|class| class.name() == kind) => {
             object_named(ddl, class, name, matches!(action, Action::Drop { .. }))?
         }
+        ("foreign table", _) if resolve(&ddl.catalog(), &ddl.view(), name)?.0.is_some() => {
+            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, format!("\"{own}\" is not a foreign table")));
+        }
+        _ if is_built_in(ddl, kind, &own) => {
+            return Err(SqlError::unsupported(format!("changing the built-in {kind} {own}")));
+        }
         // The names of the other kinds are unique in the database.
         _ => {
             let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("{kind} \"{own}\" does not exist"));
@@ -103,6 +111,20 @@ async fn named(
         }
     };
     Ok(ObjectAddress::whole(id))
+}
+
+/// Whether the system has an object of a kind that users cannot create.
+fn is_built_in(ddl: &Ddl<'_>, kind: &str, name: &str) -> bool {
+    let table = match kind {
+        "access method" => "pg_am",
+        "language" => "pg_language",
+        "tablespace" => "pg_tablespace",
+        "text search parser" => "pg_ts_parser",
+        "text search template" => "pg_ts_template",
+        _ => return false,
+    };
+    let rows = |table| sql_pg_catalog::rows(table, &ddl.context(), &Selection::All);
+    layout::table("pg_catalog", table).into_iter().flat_map(rows).any(|row| row[1].as_str() == Some(name))
 }
 
 fn relation(ddl: &Ddl<'_>, kind: ObjectType, name: &ObjectName) -> Result<ObjectAddress, SqlError> {
