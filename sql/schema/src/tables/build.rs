@@ -383,15 +383,17 @@ impl TableBuilder<'_> {
         found.ok_or_else(|| missing_column(name, true))
     }
 
+    fn is_free_relation_name(&self, name: &String) -> bool {
+        self.context.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name)
+    }
+
     /// Reserves a name for a new index or sequence: the given one, or else `table_columns_label`.
     fn relation_name(&mut self, given: Option<String>, columns: &str, label: &str) -> Result<String, SqlError> {
         if self.requires_create {
             crate::names::require_create(&self.context, self.table.schema_id)?;
         }
 
-        let is_free = |name: &String| {
-            self.context.catalog.relation(self.table.schema_id, name).is_none() && !self.taken.contains(name)
-        };
+        let is_free = |name: &String| self.is_free_relation_name(name);
         let name = match given {
             Some(name) if !is_free(&name) => return Err(crate::names::exists_already(&name)),
             Some(name) => name,

@@ -9,6 +9,7 @@ use sqlparser::ast::Expr;
 use super::{TableBuilder, check_constraint_name, missing_column};
 use crate::definitions::{calls_routine, draft, resolver};
 use crate::indexes::index_definition::{Element, IndexDefinition, IndexExpression};
+use crate::names::free_name;
 use crate::types::collation;
 
 impl TableBuilder<'_> {
@@ -79,7 +80,11 @@ impl TableBuilder<'_> {
             Some(exclusion) if !exclusion.is_temporal_key => (self.column_labels(&index), "excl"),
             _ => (self.column_labels(&index), if index.constraint { "key" } else { "idx" }),
         };
-        index.name = self.relation_name(definition.name, &columns, suffix)?;
+        let is_free = |name: &String| {
+            self.is_free_relation_name(name) && (!index.constraint || check_constraint_name(&self.table, name).is_ok())
+        };
+        let name = definition.name.unwrap_or_else(|| free_name(&self.table.name, &columns, suffix, is_free));
+        index.name = self.relation_name(Some(name), &columns, suffix)?;
         if index.constraint {
             check_constraint_name(&self.table, &index.name)?;
         }
