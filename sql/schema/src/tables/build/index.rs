@@ -4,7 +4,7 @@ use sql_bind::{Site, normalize};
 use sql_catalog::definition::{Callee, NodeKind};
 use sql_catalog::{IndexColumn, IndexDescriptor};
 use sql_error::{SqlError, code};
-use sqlparser::ast::Expr;
+use sqlparser::ast::{Expr, Ident};
 
 use super::{TableBuilder, check_constraint_name, missing_column};
 use crate::definitions::{calls_routine, draft, resolver};
@@ -95,23 +95,31 @@ impl TableBuilder<'_> {
     }
 
     fn add_key_column(&mut self, index: &mut IndexDescriptor, element: &Element) -> Result<(), SqlError> {
-        let column_id = match &element.expr {
+        let mut column_id = match &element.expr {
             IndexExpression::Written(expr) if let Expr::Identifier(name) = &**expr => {
                 self.named_column(&normalize(name), index.constraint)?
             }
             expression => self.expression_column(expression, false)?,
         };
-        let column = self.table.column_by_id(column_id).expect("the column was just found or added");
 
-        let is_repeated = index.columns.iter().any(|earlier| earlier.column_id == column_id);
-        if is_repeated && index.constraint {
+        let repeated =
+            self.table.column_by_id(column_id).filter(|_| index.columns.iter().any(|key| key.column_id == column_id));
+        if let Some(column) = repeated.filter(|_| index.constraint) {
             let message = format!("column \"{}\" appears twice in the constraint", column.name);
             return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
         }
-        if is_repeated && (index.unique || index.operator_class(column_id) != element.operator_class.as_deref()) {
-            return Err(SqlError::unsupported("a column twice in a unique index, or with two operator classes"));
+        // An index has one class for each column, and a unique one needs distinct columns.
+        if let Some(column) = repeated
+            && (index.unique || index.operator_class(column_id) != element.operator_class.as_deref())
+        {
+            let (name, table) = (Expr::Identifier(Ident::with_quote('"', &column.name)), draft(&self.table));
+            let (copy, bound) =
+                resolver(&self.context, self.statement).resolve_expression(&name, Site::IndexExpression(&table))?;
+            let ty = sql_types::Type { collation: bound.ty.collation, ..bound.ty.base.into() };
+            column_id = self.table.add_virtual_column(copy.into(), &ty);
         }
 
+        let column = self.table.column_by_id(column_id).expect("the column was just found or added");
         index.operator_classes.extend(element.operator_class.clone().map(|name| (column_id, name)));
 
         let declared = match &element.expr {
