@@ -175,8 +175,11 @@ fn check_type(
     rules: TextRules,
 ) -> Result<(), SqlError> {
     let method = method_of(strategy);
+    // These two are other names for the default classes of their types.
+    let has_default_order =
+        |class: &OperatorClass| class.is_default || matches!(&*class.name, "varchar_ops" | "cidr_ops");
     if let Some(class) = class
-        && !OperatorClass::find(method, column.ty, name_parts(class)?.pop().as_deref())?.is_default
+        && !has_default_order(OperatorClass::find(method, column.ty, name_parts(class)?.pop().as_deref())?)
     {
         return Err(SqlError::unsupported(format!("operator class {class} in a partition key")));
     }
