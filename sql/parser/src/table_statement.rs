@@ -157,9 +157,9 @@ pub enum TableChange {
     RowSecurity(bool),
     /// `[NO] FORCE ROW LEVEL SECURITY`.
     ForceRowSecurity(bool),
-    /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index`.
+    /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index [when]`.
     #[allow(missing_docs, reason = "the syntax shows what the fields stand for")]
-    AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident },
+    AddUsingIndex { name: Option<Ident>, is_primary: bool, index: Ident, when: Option<ConstraintCharacteristics> },
     /// `ALTER CONSTRAINT name`, and when or whether it is to be checked.
     AlterForeignKey(Ident, ConstraintCharacteristics),
     /// `ALTER CONSTRAINT name INHERIT` if true, else `NO INHERIT`.

@@ -2,9 +2,8 @@
 
 use sql_error::{SqlError, code};
 use sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation as Operation, DataType, DeferrableInitial, GeneratedAs, Ident,
-    IndexColumn, ObjectName, ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption,
-    TablespaceOption,
+    AlterColumnOperation, AlterTableOperation as Operation, DataType, GeneratedAs, Ident, IndexColumn, ObjectName,
+    ObjectType, OnCommit, Owner, RenameTableNameKind, ReplicaIdentity, SqlOption, TablespaceOption,
 };
 
 use super::{Grammar, Result};
@@ -325,12 +324,7 @@ impl Grammar<'_, '_> {
             let name = self.behind("constraint", Self::name)?;
             let is_primary = self.one_of([("primary key", true), ("unique", false)])?;
             let index = self.expect("using index").and_then(|()| self.name())?;
-            if self.characteristics()?.is_some_and(|when| {
-                when.deferrable == Some(true) || when.initially == Some(DeferrableInitial::Deferred)
-            }) {
-                return Err(SqlError::unsupported("a DEFERRABLE constraint USING INDEX"));
-            }
-            return Ok(TableChange::AddUsingIndex { name, is_primary, index });
+            return Ok(TableChange::AddUsingIndex { name, is_primary, index, when: self.characteristics()? });
         }
         if self.at_constraint() {
             return Ok(match self.table_constraint()? {

@@ -252,9 +252,9 @@ async fn apply_to_table(
         TableChange::ResetOptions(names) => {
             put_changed(ddl, &table, |table| storage_parameters::reset(&mut table.options, names)).await?
         }
-        TableChange::AddUsingIndex { name, is_primary, index } => {
+        TableChange::AddUsingIndex { name, is_primary, index, when } => {
             let name = normalize(name.as_ref().unwrap_or(index));
-            add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary).await?
+            add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary, *when).await?
         }
         TableChange::AlterForeignKey(name, asked) => alter_foreign_key(ddl, &table, &normalize(name), *asked).await?,
         TableChange::InheritNotNull(name, inherits) => {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{CheckDescriptor, IndexColumn, LockMode, Table};
+use sql_catalog::{CheckDescriptor, Deferrability, IndexColumn, IndexDescriptor, LockMode, Table};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -69,7 +69,7 @@ pub(super) async fn add_constraint(
     }
 }
 
-/// Turns a unique index into a constraint, and renames it. A primary key replaces the index, and rewrites the table.
+/// Turns a unique index into a constraint, and renames it. A primary key or a deferrable constraint replaces the index.
 pub(super) async fn add_using_index(
     ddl: &mut Ddl<'_>,
     statement: &Statement,
@@ -77,6 +77,7 @@ pub(super) async fn add_using_index(
     index: &str,
     name: String,
     is_primary: bool,
+    when: Option<ConstraintCharacteristics>,
 ) -> Result<Arc<Table>, SqlError> {
     if table.is_partitioned() {
         return Err(SqlError::unsupported("ADD CONSTRAINT USING INDEX on a partitioned table"));
@@ -111,25 +112,38 @@ pub(super) async fn add_using_index(
         return Err(exists_already(&name));
     }
     check_constraint_name(table, &name)?;
-    if !is_primary {
+    let deferrability = when.map_or(Deferrability::NotDeferrable, deferrability);
+    if !is_primary && deferrability == Deferrability::NotDeferrable {
         ddl.change_index(table, found.id, |index| (index.name, index.constraint) = (name, true)).await?;
         return ddl.locked_table(table.id).await;
     }
 
     if ddl.catalog().references_to(table.id).any(|(_, key)| key.referenced_index == found.id) {
-        return Err(SqlError::unsupported("PRIMARY KEY USING an index that a foreign key refers to"));
+        return Err(SqlError::unsupported("a primary or deferrable key USING an index that a foreign key refers to"));
     }
-    let definition = IndexDefinition {
-        name: Some(name),
-        constraint: true,
-        nulls_not_distinct: false,
-        ..IndexDefinition::like(table, found)?
-    };
+    let like = IndexDefinition::like(table, found)?;
+    let nulls_not_distinct = like.nulls_not_distinct && !is_primary;
+    let definition = IndexDefinition { name: Some(name), constraint: true, nulls_not_distinct, deferrability, ..like };
+    replace_index(ddl, statement, (table, found), definition, is_primary).await
+}
+
+async fn replace_index(
+    ddl: &mut Ddl<'_>,
+    statement: &Statement,
+    (table, found): (&Table, &IndexDescriptor),
+    definition: IndexDefinition,
+    is_primary: bool,
+) -> Result<Arc<Table>, SqlError> {
     let mut descriptor = table.descriptor().clone();
     ddl.remove_index(&mut descriptor, found.id);
     let table = ddl.put_table(descriptor).await?;
+
     let mut builder = table_builder(ddl, &table, statement);
-    builder.set_primary(definition).await?;
+    if is_primary {
+        builder.set_primary(definition).await?;
+    } else {
+        builder.add_index(definition).await?;
+    }
     match builder.table.indexes.get_mut(table.indexes.len()) {
         Some(secondary) => {
             secondary.parent = found.parent;
