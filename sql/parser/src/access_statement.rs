@@ -10,6 +10,8 @@ use crate::routine_statement::{ObjectClass, RoutineName, SettingChange};
 pub enum AccessStatement {
     /// `CREATE {ROLE | USER | GROUP} name option …`.
     CreateRole { name: Ident, is_user: bool, options: Vec<RoleOption> },
+    /// `ALTER GROUP role {ADD | DROP} USER role, …`.
+    AlterGroup { role: Owner, change: GrantClauses },
     /// `ALTER ROLE role option …`.
     AlterRole { role: Owner, options: Vec<RoleOption> },
     /// `ALTER ROLE role RENAME TO name`.

@@ -199,6 +199,7 @@ fn of_access(statement: &AccessStatement) -> &'static str {
         AccessStatement::CreateRole { .. } => "CREATE ROLE",
         AccessStatement::Configure { role: None, .. } => "ALTER DATABASE",
         AccessStatement::AlterRole { .. }
+        | AccessStatement::AlterGroup { .. }
         | AccessStatement::RenameRole { .. }
         | AccessStatement::Configure { .. }
         | AccessStatement::ConfigureAllRoles { .. } => "ALTER ROLE",

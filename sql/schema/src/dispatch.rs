@@ -231,6 +231,10 @@ async fn run_access_statement(ddl: &mut Ddl<'_>, about: &AccessStatement) -> Res
             create_role(ddl, normalize(name), *is_user, options).await
         }
         AccessStatement::AlterRole { role, options } => alter_role(ddl, role, options).await,
+        AccessStatement::AlterGroup { role, change } => {
+            let options = sql_parser::MembershipOptions::default();
+            grant_roles(ddl, std::slice::from_ref(role), change, options).await.and(done("ALTER ROLE"))
+        }
         AccessStatement::RenameRole { role, name } => rename_role(ddl, role, normalize(name)).await,
         AccessStatement::DropRoles { roles, if_exists } => drop_roles(ddl, roles, *if_exists).await,
         AccessStatement::Configure { role, database, change } => {

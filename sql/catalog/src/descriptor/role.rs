@@ -31,7 +31,8 @@ pub const READ_SERVER_FILES_OID: u32 = 4569;
 /// Its members may write to them, from the same version on.
 pub const WRITE_SERVER_FILES_OID: u32 = 4570;
 /// The predefined roles for features that Meridian lacks. They confer nothing, and can be granted from cluster version 6.
-pub const ROLES_WITHOUT_EFFECT: [(u32, &str); 4] = [
+pub const ROLES_WITHOUT_EFFECT: [(u32, &str); 5] = [
+    (3377, "pg_stat_scan_tables"),
     (4550, "pg_use_reserved_connections"),
     (4571, "pg_execute_server_program"),
     (6304, "pg_create_subscription"),

@@ -62,8 +62,10 @@ impl Grammar<'_, '_> {
                 None if is_new && (self.take("in role") || self.take("in group")) => {
                     RoleOption::InRoles(self.role_names()?)
                 }
+                // PostgreSQL has ignored it since 8.1.
+                None if is_new && self.behind("sysid", Self::integer)?.is_some() => continue,
                 None => {
-                    return self.refuse_any("", &["unencrypted password", "sysid"]).and_then(|()| self.unexpected());
+                    return self.refuse_any("", &["unencrypted password"]).and_then(|()| self.unexpected());
                 }
             });
         }
@@ -89,11 +91,7 @@ impl Grammar<'_, '_> {
                 grantor: None,
                 cascade: false,
             };
-            return Ok(AccessStatement::Membership {
-                roles: vec![role],
-                change,
-                options: MembershipOptions::default(),
-            });
+            return Ok(AccessStatement::AlterGroup { role, change });
         }
         let database = self.behind("in database", Self::name)?;
         if database.is_some() || matches!(self.peek(), "set" | "reset") {

@@ -50,6 +50,7 @@ pub(crate) async fn grant_roles(
 
     ddl.begin_ddl_of(CatalogPart::Databases).await?;
     let named_grantor = change.grantor.as_ref().map(|role| role_of(ddl, role).map(|role| role.id)).transpose()?;
+    change.grantees.iter().try_for_each(|member| role_of(ddl, member).map(drop))?;
     for role in roles {
         let role = role_of(ddl, role)?;
         require_to_administer(ddl, &role)?;
