@@ -93,6 +93,12 @@ pub(crate) async fn alter_table(
             ddl.notice(format!("relation \"{}\" does not exist, skipping", parts.join(".")));
             return done(tag);
         }
+        Err(error)
+            if error.code == code::UNDEFINED_TABLE
+                && let Some(system) = system_table(&parts) =>
+        {
+            return Err(SqlError::denied(format!("permission denied: \"{system}\" is a system catalog")));
+        }
         found => found?,
     };
     check_kind(&found, kind, changes)?;
@@ -101,6 +107,11 @@ pub(crate) async fn alter_table(
         return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message).hint("Use ALTER TYPE ... CASCADE."));
     }
     Box::pin(alter_tree(ddl, statement, &found, only, changes)).await.and(done(tag))
+}
+
+fn system_table(parts: &[String]) -> Option<&'static str> {
+    let (name, qualifier) = parts.split_last()?;
+    sql_catalog::pg_catalog::table(qualifier.last().map_or("pg_catalog", String::as_str), name).map(|table| table.name)
 }
 
 /// Alters a table and its descendants. All descriptors change before any row does.

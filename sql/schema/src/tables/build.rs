@@ -363,7 +363,12 @@ impl TableBuilder<'_> {
     /// Sets a column's default.
     pub fn set_default(&mut self, name: &str, expr: &Expr) -> Result<(), SqlError> {
         let column = self.column_mut(name)?.clone();
-        let default = self.resolve(expr, Site::Default(&column))?;
+        let default = self.resolve(expr, Site::Default(&column)).map_err(|error| match error.code {
+            code::UNDEFINED_COLUMN => {
+                SqlError::new(code::FEATURE_NOT_SUPPORTED, "cannot use column reference in DEFAULT expression")
+            }
+            _ => error,
+        })?;
 
         // PostgreSQL stores DEFAULT NULL only where it overrides a domain's default or needs a cast.
         let is_null = default
