@@ -1,4 +1,4 @@
-//! `hashtext` and the other hash support functions, and `satisfies_hash_partition`.
+//! The support functions of operator classes, such as `hashtext` and `btint4cmp`, and `satisfies_hash_partition`.
 
 use sql_catalog::PartitionStrategy;
 use sql_catalog::hash::hash_value;
@@ -41,7 +41,19 @@ const FUNCTIONS: [(&str, &str, Arg); 29] = [
     ("pg_lsn_hash", "pg_lsn_hash_extended", Arg::Is(PgType::Lsn)),
 ];
 
-/// Whether this module defines a function.
+/// The B-tree comparisons of integers, except `btint2cmp`.
+const COMPARISONS: [(&str, PgType, PgType); 8] = [
+    ("btint24cmp", PgType::Int2, PgType::Int4),
+    ("btint28cmp", PgType::Int2, PgType::Int8),
+    ("btint42cmp", PgType::Int4, PgType::Int2),
+    ("btint48cmp", PgType::Int4, PgType::Int8),
+    ("btint4cmp", PgType::Int4, PgType::Int4),
+    ("btint82cmp", PgType::Int8, PgType::Int2),
+    ("btint84cmp", PgType::Int8, PgType::Int4),
+    ("btint8cmp", PgType::Int8, PgType::Int8),
+];
+
+/// Whether a name is that of a hash function.
 pub fn is_hash_function(name: &str) -> bool {
     name == "satisfies_hash_partition"
         || FUNCTIONS.iter().any(|(plain, extended, _)| name == *plain || name == *extended)
@@ -57,6 +69,15 @@ pub(super) fn register(r: &mut Registry) {
             hash_value(&args[0], call.types[0], seed).map(|hash| Datum::Int8(hash.cast_signed()))
         });
     }
+
+    for (name, left, right) in COMPARISONS {
+        r.polymorphic(name, &[Arg::Is(left), Arg::Is(right)], Ret::Is(PgType::Int4), |_, args| {
+            Ok(Datum::Int4(args[0].as_i64().cmp(&args[1].as_i64()) as i32))
+        });
+    }
+    r.polymorphic("btint2cmp", &[Arg::Is(PgType::Int2); 2], Ret::Is(PgType::Int4), |_, args| {
+        Ok(Datum::Int4((args[0].as_i64().unwrap_or_default() - args[1].as_i64().unwrap_or_default()) as i32))
+    });
 
     let args = [Arg::Is(PgType::Oid), Arg::Is(PgType::Int4), Arg::Is(PgType::Int4), Arg::Any];
     r.polymorphic("satisfies_hash_partition", &args, Ret::Is(PgType::Bool), satisfies).variadic().called_on_null();
