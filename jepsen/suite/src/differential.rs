@@ -14,8 +14,8 @@ use jepsen_harness::cluster::Cluster;
 use jepsen_harness::postgres::{self, Server};
 use topology::parse_duration;
 
-use self::programs::Programs;
-use super::{drivers, on_own_cluster};
+use self::programs::{Programs, Version};
+use super::{drivers, on_own_cluster, postgres18};
 
 /// For how long one comparison may take.
 const BOUND: Duration = Duration::from_secs(600);
@@ -57,6 +57,9 @@ pub struct DifferentialArguments {
     /// Run the programs of jepsen/role-programs, and check that no function runs with more rights than on PostgreSQL.
     #[arg(long, conflicts_with_all = ["only", "regional"])]
     roles: bool,
+    /// The version of PostgreSQL, which Meridian then reports. With 18, only programs run, and they also use newer SQL.
+    #[arg(long, value_enum, default_value = "15", conflicts_with_all = ["only", "regional"])]
+    postgresql_version: Version,
     /// Continue with the next seed after a difference.
     #[arg(long)]
     keep_going: bool,
@@ -89,6 +92,11 @@ pub struct DifferentialArguments {
 impl DifferentialArguments {
     fn grammar(&self) -> Option<PathBuf> {
         self.grammar.clone().or_else(|| self.roles.then(|| crate::data_path("role-programs")))
+    }
+
+    /// The only kind of test to generate, if the flags select one.
+    fn only(&self) -> Option<Kind> {
+        if self.roles || self.postgresql_version == Version::Postgres18 { Some(Kind::Programs) } else { self.only }
     }
 }
 
@@ -136,15 +144,23 @@ impl Mode {
 pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     if arguments.print {
-        print!("{}", programs::script(arguments.grammar().as_deref(), first)?);
+        print!("{}", programs::script(arguments.grammar().as_deref(), first, arguments.postgresql_version)?);
         return Ok(());
     }
     if let Some(postgres_port) = arguments.postgres_port {
         return compare(arguments, first, &arguments.port, postgres_port).await;
     }
 
+    let bin = match (arguments.postgresql_version, postgres18::find()) {
+        (Version::Postgres15, _) => find_postgres()?,
+        (Version::Postgres18, Some(bin)) => bin,
+        (Version::Postgres18, None) => {
+            println!("SKIPPED random programs: {}", postgres18::MISSING);
+            return Ok(());
+        }
+    };
     on_own_cluster("differential", Cluster::start, async |cluster| {
-        let postgres = start_postgres(cluster, "random").await?;
+        let postgres = Server::start(&bin, &cluster.config().directory.join("random"), 0).await?;
         compare(arguments, first, &gateways(cluster), postgres.port()).await
     })
     .await
@@ -153,8 +169,8 @@ pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
 async fn compare(arguments: &DifferentialArguments, first: u64, gateways: &[u16], postgres_port: u16) -> Result<()> {
     if !matches!(arguments.only, Some(Kind::RowsRead | Kind::ApplicationReads)) {
         compare_seeds(arguments, first, gateways, postgres_port).await?;
-        let is_special = arguments.regional || arguments.roles || arguments.force.is_some();
-        if is_special || arguments.only.is_some() || arguments.script.is_some() {
+        let is_special = arguments.regional || arguments.force.is_some();
+        if is_special || arguments.only().is_some() || arguments.script.is_some() {
             return Ok(());
         }
     }
@@ -179,11 +195,11 @@ async fn compare_seeds(
     gateways: &[u16],
     postgres_port: u16,
 ) -> Result<()> {
-    let only = if arguments.roles { Some(Kind::Programs) } else { arguments.only };
-    let includes = |kind| only.is_none_or(|only| only == kind);
+    let includes = |kind| arguments.only().is_none_or(|only| only == kind);
     let mut programs =
         Programs::new(arguments.grammar().as_deref(), gateways, postgres_port, arguments.shrink_replays)?;
-    programs.set_defaults(arguments.force.map(Mode::settings).unwrap_or_default());
+    programs.set_version(arguments.postgresql_version);
+    programs.add_defaults(arguments.force.map(Mode::settings).unwrap_or_default());
     programs.tables_every = arguments.tables_every;
     if arguments.roles {
         programs.compare_roles();
@@ -312,9 +328,11 @@ pub(super) fn ports(cluster: &Cluster, postgres: &Server) -> [String; 2] {
 
 /// A fresh PostgreSQL, in a folder of this name beside the cluster's data.
 pub(super) async fn start_postgres(cluster: &Cluster, folder: &str) -> Result<Server> {
-    let bin =
-        postgres::find().context("there is no PostgreSQL server below /usr/lib/postgresql; .ci/tools installs one")?;
-    Server::start(&bin, &cluster.config().directory.join(folder), 0).await
+    Server::start(&find_postgres()?, &cluster.config().directory.join(folder), 0).await
+}
+
+fn find_postgres() -> Result<PathBuf> {
+    postgres::find().context("there is no PostgreSQL server below /usr/lib/postgresql; .ci/tools installs one")
 }
 
 /// The files of a folder that is named from `jepsen`, in order.

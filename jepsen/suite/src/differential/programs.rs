@@ -25,6 +25,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 pub(crate) use self::database::{DATABASE, Database, Server};
+pub(super) use self::generate::Version;
 use self::generate::generate;
 use self::grammar::Grammar;
 pub(crate) use self::outcome::{Difference, Outcome, RowOrder};
@@ -35,6 +36,7 @@ pub(crate) use self::turn::Dialect;
 /// Runs programs on a pair of servers.
 pub(super) struct Programs {
     grammar: Grammar,
+    version: Version,
     meridian: Server,
     postgres: Server,
     max_replays: usize,
@@ -63,13 +65,13 @@ struct Divergence {
 }
 
 /// The program of a seed, as a script. `grammar` is a directory that replaces `jepsen/programs`.
-pub(super) fn script(grammar: Option<&Path>, seed: u64) -> Result<String> {
-    Ok(step::script(&steps(grammar, seed)?))
+pub(super) fn script(grammar: Option<&Path>, seed: u64, version: Version) -> Result<String> {
+    Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed), version)?))
 }
 
-/// The same program, as steps.
+/// The program of a seed for PostgreSQL 15, as steps.
 pub(crate) fn steps(grammar: Option<&Path>, seed: u64) -> Result<Vec<Step>> {
-    generate(&load_grammar(grammar)?, seed, row_order(seed))
+    generate(&load_grammar(grammar)?, seed, row_order(seed), Version::Postgres15)
 }
 
 impl Programs {
@@ -82,8 +84,9 @@ impl Programs {
     ) -> Result<Self> {
         Ok(Self {
             grammar: load_grammar(grammar)?,
-            meridian: Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: &[] },
-            postgres: Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: &[] },
+            version: Version::Postgres15,
+            meridian: Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: Vec::new() },
+            postgres: Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: Vec::new() },
             max_replays,
             tables_every: 1,
             totals: Totals::default(),
@@ -91,9 +94,17 @@ impl Programs {
         })
     }
 
-    /// Sets defaults for Meridian's sessions, each as `name = value`.
-    pub(super) fn set_defaults(&mut self, settings: &'static [&'static str]) {
-        self.meridian.settings = settings;
+    /// Generates programs for this version of PostgreSQL, and makes Meridian behave like it.
+    pub(super) fn set_version(&mut self, version: Version) {
+        self.version = version;
+        if version == Version::Postgres18 {
+            self.add_defaults(&["postgresql_version = 18"]);
+        }
+    }
+
+    /// Adds defaults for Meridian's sessions, each as `name = value`.
+    pub(super) fn add_defaults(&mut self, settings: &[&'static str]) {
+        self.meridian.settings.extend(settings);
     }
 
     /// Compares who runs each function, instead of rows.
@@ -109,7 +120,7 @@ impl Programs {
     /// Runs the program of a seed. If the servers differ, returns a report with a shrunk script.
     pub(super) async fn compare(&mut self, seed: u64) -> Result<Option<String>> {
         let order = row_order(seed);
-        let steps = generate(&self.grammar, seed, order)?;
+        let steps = generate(&self.grammar, seed, order, self.version)?;
         self.compare_steps(&format!("program {seed}"), steps, order).await
     }
 

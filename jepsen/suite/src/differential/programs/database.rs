@@ -30,7 +30,7 @@ pub(crate) struct Server {
     /// Sessions connect to these in turn.
     pub ports: Vec<u16>,
     /// Each as `name = value`. They become the database's defaults, so that they survive `RESET ALL`.
-    pub settings: &'static [&'static str],
+    pub settings: Vec<&'static str>,
 }
 
 pub(crate) struct Database {
@@ -60,7 +60,7 @@ impl Server {
         self.clean_up().await?;
         let admin = connect(self.ports[0]).await?;
         execute(&admin, &format!("CREATE DATABASE {DATABASE}")).await?;
-        for setting in self.settings {
+        for setting in &self.settings {
             execute(&admin, &format!("ALTER DATABASE {DATABASE} SET {setting}")).await?;
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Expands a grammar into the program of a seed.
 
 use anyhow::{Context, Result, bail, ensure};
+use clap::ValueEnum;
 use clock::Random;
 
 use super::grammar::{Alternative, Grammar, Part};
@@ -12,8 +13,18 @@ const RANDOM_DEPTH: usize = 16;
 const MAX_DEPTH: usize = 64;
 const MAX_DISTINCT_DRAWS: usize = 100;
 
-/// Expands the rule `program`. The variable `ordered` tells the grammar whether row order must be specified.
-pub(super) fn generate(grammar: &Grammar, seed: u64, order: RowOrder) -> Result<Vec<Step>> {
+/// The major version of PostgreSQL that a program is written for.
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+pub(crate) enum Version {
+    #[value(name = "15")]
+    Postgres15,
+    #[value(name = "18")]
+    Postgres18,
+}
+
+/// Expands the rule `program`. The variable `ordered` tells the grammar whether row order must be specified, and `pg18`
+/// whether it may use the SQL of PostgreSQL 16 to 18.
+pub(super) fn generate(grammar: &Grammar, seed: u64, order: RowOrder, version: Version) -> Result<Vec<Step>> {
     let mut generator = Generator {
         grammar,
         random: Random::from_seed(seed),
@@ -23,6 +34,9 @@ pub(super) fn generate(grammar: &Grammar, seed: u64, order: RowOrder) -> Result<
     };
     if order == RowOrder::Specified {
         generator.variables.push(("ordered", "on".to_owned()));
+    }
+    if version == Version::Postgres18 {
+        generator.variables.push(("pg18", "on".to_owned()));
     }
 
     generator.expand_reference("program", 0)?;

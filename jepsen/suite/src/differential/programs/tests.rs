@@ -5,11 +5,16 @@ use super::turn::{Batch, Request, Turn, Waiting};
 use super::*;
 
 fn expand(grammar: &str) -> Result<Vec<Step>> {
-    generate(&Grammar::parse(grammar)?, 1, RowOrder::Specified)
+    generate(&Grammar::parse(grammar)?, 1, RowOrder::Specified, Version::Postgres15)
 }
 
 fn text(grammar: &str) -> String {
     step::script(&expand(grammar).unwrap())
+}
+
+fn many_programs(version: Version) -> String {
+    let grammar = load_grammar(None).unwrap();
+    (0..100).map(|seed| step::script(&generate(&grammar, seed, row_order(seed), version).unwrap())).collect()
 }
 
 fn rows(lines: &[&str]) -> Answer {
@@ -22,18 +27,31 @@ fn failure(state: &str) -> Answer {
 
 #[test]
 fn a_seed_determines_its_program() {
-    assert_eq!(script(None, 7).unwrap(), script(None, 7).unwrap());
-    assert_ne!(script(None, 7).unwrap(), script(None, 9).unwrap());
+    let program = |seed| script(None, seed, Version::Postgres15).unwrap();
+    assert_eq!(program(7), program(7));
+    assert_ne!(program(7), program(9));
 }
 
 #[test]
 fn the_grammar_reaches_every_feature() {
-    let grammar = load_grammar(None).unwrap();
-    let all: String = (0..100).map(|seed| step::script(&generate(&grammar, seed, row_order(seed)).unwrap())).collect();
+    let all = many_programs(Version::Postgres15);
 
     let features = "MERGE,ON CONFLICT,CREATE POLICY,SECURITY DEFINER,ON DELETE CASCADE,FOR EACH ROW,ROLLBACK TO,setval";
     for feature in features.split(',') {
         assert!(all.contains(feature), "no program has {feature}");
+    }
+}
+
+#[test]
+fn only_programs_for_version_18_use_its_sql() {
+    let older = many_programs(Version::Postgres15);
+    let newer = many_programs(Version::Postgres18);
+
+    for feature in
+        "BY SOURCE,merge_action,VIRTUAL,WITHOUT OVERLAPS,NOT ENFORCED,JSON_TABLE,MAINTAIN,ON_ERROR".split(',')
+    {
+        assert!(newer.contains(feature), "no program has {feature}");
+        assert!(!older.contains(feature), "a program for version 15 has {feature}");
     }
 }
 
