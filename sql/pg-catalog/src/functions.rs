@@ -1,9 +1,7 @@
 //! The catalog functions that print definitions: `pg_get_expr`, `pg_get_viewdef` and the like.
 
-mod identity;
 mod input;
 mod lookup;
-mod object;
 
 use sql_catalog::TableDescriptor;
 use sql_catalog::definition::{NodeKind, Root, StoredDefinition, Tree};
@@ -16,7 +14,8 @@ use sql_types::{Datum, Field, PgType};
 
 use crate::define::{constraint, index, partition, routine, statistics, table_name};
 use crate::deparse::Style;
-use crate::{Printer, legacy};
+use crate::object::by_name;
+use crate::{ObjectId, Printer, legacy};
 
 /// Calls a function that prints a definition. The result is NULL for a NULL argument or an unknown OID.
 ///
@@ -33,11 +32,13 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
     let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
     let second = oid_argument(arguments, 1).unwrap_or(0);
     let routine = context.catalog.routine(id).filter(|routine| routine.operator.is_none());
+    let identify = || ObjectId::from_arguments(arguments)?.identify(context);
 
     Ok(optional(match function {
-        PrintFunction::Object => return object::describe(context, arguments),
-        PrintFunction::Identity => return row(function, identity::identify(context, arguments)?.into_identity_row()),
-        PrintFunction::Address => return row(function, identity::identify(context, arguments)?.into_address_row()),
+        PrintFunction::Object => lookup::description(context, arguments)?,
+        PrintFunction::Identity => return row(function, identify()?.identity_row(context)),
+        PrintFunction::Address => return row(function, identify()?.address_row()),
+        PrintFunction::ObjectByName => return row(function, by_name::find(context, arguments)?.values().into()),
         PrintFunction::Acl => return lookup::acl(context, arguments),
         PrintFunction::ReplicaIdentity => return Ok(lookup::replica_identity_index(context, id)),
         PrintFunction::InputIsValid => return Ok(Datum::Bool(input::error(context, arguments)?.is_none())),

@@ -19,10 +19,11 @@
 mod define;
 mod deparse;
 mod dump_losses;
+mod entry;
 mod functions;
 pub mod legacy;
-mod object_description;
-mod object_identity;
+mod object;
+mod object_id;
 mod printer;
 mod row_cache;
 mod rows;
@@ -32,8 +33,8 @@ pub use define::partition::bound as partition_bound;
 pub use define::table::create_statement;
 pub use dump_losses::warn_of_dump_losses;
 pub use functions::print;
-pub use object_description::describe_object;
-pub use object_identity::{ObjectIdentity, identify, objects_of};
+pub use object::{ObjectIdentity, describe_object, identify, objects_of};
+pub use object_id::ObjectId;
 pub use printer::Printer;
 pub use row_cache::{CachedRows, RowCache};
 pub use rows::{

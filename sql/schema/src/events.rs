@@ -17,12 +17,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_catalog::dependency::ObjectAddress;
-use sql_catalog::pg_catalog::{self, Context};
+use sql_catalog::pg_catalog::Context;
 use sql_catalog::{Catalog, DdlEvent, EventTriggerDescriptor};
 use sql_context::{PostgresVersion, TriggerEvent};
 use sql_error::SqlError;
 use sql_parser::Statement;
-use sql_pg_catalog::ObjectIdentity;
 use sql_types::Datum;
 
 use crate::context::{CommandTag, Ddl};
@@ -88,10 +87,4 @@ fn missing_from(lacks: &Catalog, has: &Catalog, descriptors: &BTreeSet<u32>) -> 
         missing.extend(sql_pg_catalog::objects_of(has, *id).into_iter().filter(|object| !kept.contains(object)));
     }
     missing
-}
-
-/// The columns `classid`, `objid` and `objsubid`.
-fn address(object: &ObjectIdentity) -> [Datum; 3] {
-    let class = pg_catalog::table("pg_catalog", object.class).map_or(0, |table| table.oid);
-    [Datum::Oid(class), Datum::Oid(object.id), Datum::Int4(object.column as i32)]
 }

@@ -196,7 +196,7 @@ impl Context {
     }
 
     /// See [`sql_types::TypeSettings::object_oid`].
-    pub(super) fn object_oid(&self, name: &str, ty: PgType) -> Result<u32, SqlError> {
+    pub fn object_oid(&self, name: &str, ty: PgType) -> Result<u32, SqlError> {
         let mut settings = self.session.types.clone();
         settings.names = Some(Arc::new(self.clone()));
         settings.object_oid(name, ty)

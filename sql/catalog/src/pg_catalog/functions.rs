@@ -77,6 +77,8 @@ pub enum PrintFunction {
     Identity,
     /// `pg_identify_object_as_address`.
     Address,
+    /// `pg_get_object_address`.
+    ObjectByName,
     /// `pg_get_acl`. Like the following ones, it prints nothing, but needs the rows of system tables or the binder.
     Acl,
     /// `pg_get_replica_identity_index`.
@@ -92,10 +94,11 @@ pub enum PrintFunction {
 impl PrintFunction {
     /// The fields of its result, if that is a row.
     pub fn columns(self) -> Option<&'static [(&'static str, PgType)]> {
-        use PgType::{Text, TextArray};
+        use PgType::{Int4, Oid, Text, TextArray};
         match self {
             Self::Identity => Some(&[("type", Text), ("schema", Text), ("name", Text), ("identity", Text)]),
             Self::Address => Some(&[("type", Text), ("object_names", TextArray), ("object_args", TextArray)]),
+            Self::ObjectByName => Some(&[("classid", Oid), ("objid", Oid), ("objsubid", Int4)]),
             Self::InputError => Some(&[("message", Text), ("detail", Text), ("hint", Text), ("sql_error_code", Text)]),
             _ => None,
         }
@@ -130,6 +133,7 @@ impl Definition {
             ("pg_input_is_valid" | "pg_input_error_info" | "to_regtypemod", _) => Some(PgType::Text),
             ("pg_index_has_property" | "pg_get_replica_identity_index", 0) => Some(PgType::Regclass),
             ("pg_encoding_max_length", 0) => Some(PgType::Int4),
+            ("pg_get_object_address", 1 | 2) => Some(PgType::TextArray),
             ("makeaclitem", 3) => Some(PgType::Bool),
             ("pg_size_pretty", 0) => Some(PgType::Numeric),
             _ => None,

@@ -8,6 +8,7 @@ use sql_types::{Datum, PgType, Type, to_text};
 
 use super::roles::acl;
 use super::{Rows, TRUE, char, int2, int4, oid, option_list, optional, text, texts};
+use crate::object_id::default_id;
 use crate::{Printer, Selection};
 
 /// One column of any relation.
@@ -259,9 +260,4 @@ pub(super) fn pg_attrdef(table: &SystemTable, context: &Context, selection: &Sel
         }
     }
     rows.finish()
-}
-
-/// The OID of a column's default: made of the table's and the column's, apart from all OIDs given to objects.
-pub(crate) fn default_id(table_id: u32, column_id: u32) -> u32 {
-    0x8000_0000 | (table_id.wrapping_mul(1 << 11) & 0x7fff_f800) | (column_id & 0x7ff)
 }

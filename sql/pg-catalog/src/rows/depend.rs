@@ -5,14 +5,13 @@ mod extension;
 
 use std::collections::BTreeSet;
 
-use sql_catalog::dependency::{DependencyKind, Edge, ObjectAddress, Part};
+use sql_catalog::dependency::{DependencyKind, Edge, ObjectAddress};
 use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{CastDescriptor, Catalog, Language, Table};
 use sql_context::{PostgresVersion, Row};
-use sql_types::PgType;
 
-use super::attribute::default_id;
 use super::{Rows, char, class_id, int4, oid};
+use crate::ObjectId;
 
 /// The system table that lists an object, its OID there, and a column number or 0.
 type Entry = (&'static str, u32, u32);
@@ -110,24 +109,6 @@ fn add_others(context: &Context, all: &mut Vec<Dependency>) {
 }
 
 fn entry(catalog: &Catalog, object: ObjectAddress) -> Entry {
-    let id = object.descriptor;
-
-    match (object.part, catalog.type_by_id(id)) {
-        (Part::Whole | Part::Default(_), Some(_)) => ("pg_type", id, 0),
-        (Part::ArrayType, ty) => {
-            let element = ty.map_or_else(|| PgType::row_of(id), |ty| ty.pg_type());
-            ("pg_type", element.array().map_or(id, |array| array.oid()), 0)
-        }
-        (Part::Column(attribute), Some(ty)) => ("pg_class", ty.relation_id(), attribute),
-        (Part::Whole, None) => (catalog.header(id).map_or("pg_class", |object| object.kind.system_table), id, 0),
-        (Part::RowType, _) => ("pg_type", PgType::row_of(id).oid(), 0),
-        (Part::Column(column), _) => ("pg_class", id, column),
-        (Part::Default(column), _) => ("pg_attrdef", default_id(id, column), 0),
-        (Part::Rule, _) => ("pg_rewrite", id, 0),
-        (Part::Index(index), _) => ("pg_class", index, 0),
-        (Part::Constraint(constraint), _) => ("pg_constraint", constraint, 0),
-        (Part::Trigger(trigger), _) => ("pg_trigger", trigger, 0),
-        (Part::Policy(policy), _) => ("pg_policy", policy, 0),
-        (Part::Statistics(statistics), _) => ("pg_statistic_ext", statistics, 0),
-    }
+    let ObjectId { class, id, column } = ObjectId::of(catalog, object);
+    (class, id, column)
 }

@@ -15,11 +15,11 @@ use sql_parser::{
     AccessStatement, ObjectClass, ObjectStatement, ObjectTarget, RoutineStatement, Statement, StatementKind,
     StatisticsStatement, TableChange, TableStatement,
 };
-use sql_pg_catalog::{ObjectIdentity, identify};
+use sql_pg_catalog::{ObjectId, ObjectIdentity, identify};
 use sql_types::Datum;
 use sqlparser::ast::{AlterTableOperation, Ident, ObjectName};
 
-use super::{address, missing_from};
+use super::missing_from;
 use crate::context::EventRecord;
 
 /// `changed` are the descriptors that differ between the two catalogs.
@@ -214,12 +214,8 @@ fn without_descriptor(statement: &ObjectStatement, tag: &str) -> Option<Row> {
     let kind = match statement {
         ObjectStatement::SetLargeObjectOwner { id, .. }
         | ObjectStatement::Comment { target: ObjectTarget::LargeObject(id), .. } => {
-            let (class, kind, identity) = ("pg_largeobject", "large object", id.to_string());
-            return Some(object_row(
-                tag,
-                ObjectIdentity { class, id: *id, kind, identity, ..Default::default() },
-                false,
-            ));
+            let (object, kind, identity) = (ObjectId::new("pg_largeobject", *id), "large object", id.to_string());
+            return Some(object_row(tag, ObjectIdentity { object, kind, identity, ..Default::default() }, false));
         }
         ObjectStatement::Access(AccessStatement::Privileges { class, .. }) => class_name(*class),
         ObjectStatement::Access(AccessStatement::DefaultPrivileges { class: ObjectClass::Routine, .. }) => {
@@ -239,7 +235,7 @@ fn class_name(class: ObjectClass) -> String {
 }
 
 fn object_row(tag: &str, object: ObjectIdentity, is_in_extension: bool) -> Row {
-    let mut row = address(&object).to_vec();
+    let mut row = object.object.values().to_vec();
     let schema = object.schema.filter(|_| !matches!(object.kind, "trigger" | "policy"));
     row.extend([text(tag), text(object.kind), optional(schema), text(object.identity)]);
     row.extend([Datum::Bool(is_in_extension), Datum::Null]);

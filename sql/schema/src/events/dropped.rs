@@ -9,7 +9,6 @@ use sql_context::Row;
 use sql_pg_catalog::identify;
 use sql_types::{Datum, PgType};
 
-use super::address;
 use crate::context::EventRecord;
 
 /// `gone` are the objects of `before` that the statement has removed.
@@ -29,14 +28,14 @@ pub(super) fn rows(record: &EventRecord, before: &Context, gone: &[ObjectAddress
         if is_part_of_dropped && matches!(object.part, Part::Column(_)) {
             continue;
         }
-        let Some(found) = identify(before, *object).filter(|found| found.class != "pg_event_trigger") else { continue };
+        let Some(found) = identify(before, *object).filter(|found| found.object.class != "pg_event_trigger") else { continue };
 
         let is_original = record.drop_targets.contains(object)
             || !(is_part_of_dropped || dependent.contains(object) || normal.contains(object));
         let is_temporary = found.schema.as_deref() == Some("pg_temp");
         let texts = |all: &[String]| Datum::array(PgType::Text, all.iter().map(text).collect());
 
-        let mut row = address(&found).to_vec();
+        let mut row = found.object.values().to_vec();
         row.extend([is_original, normal.contains(object), is_temporary].map(Datum::Bool));
         row.extend([text(found.kind), optional(found.schema), optional(found.name), text(found.identity)]);
         row.extend([texts(&found.names), texts(&found.arguments)]);

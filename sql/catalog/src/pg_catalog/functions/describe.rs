@@ -34,6 +34,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     printing("pg_describe_object", (3, 3), PrintFunction::Object),
     Definition { result: PgType::Record, ..printing("pg_identify_object", (3, 3), PrintFunction::Identity) },
     Definition { result: PgType::Record, ..printing("pg_identify_object_as_address", (3, 3), PrintFunction::Address) },
+    Definition { result: PgType::Record, ..printing("pg_get_object_address", (3, 3), PrintFunction::ObjectByName) },
     Definition { result: PgType::TextArray, ..printing("pg_get_acl", (3, 3), PrintFunction::Acl) },
     Definition {
         result: PgType::Regclass,

@@ -8,6 +8,8 @@ use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::{CastDescriptor, Table, TypeDescriptor};
 
+use super::{constraint_name, domain_constraint_name};
+
 /// An object's kind and name, such as `column a of table t`. `None` if it does not exist.
 pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<String> {
     let (catalog, id) = (&context.catalog, object.descriptor);
@@ -45,7 +47,7 @@ fn table_part(context: &Context, table: &Arc<Table>, part: Part) -> Option<Strin
             let index = table.all_indexes().find(|index| index.id == id)?;
             format!("index {}", context.display_name(&Relation::Index(table.clone(), Box::new(index.clone()))))
         }
-        Part::Constraint(id) => format!("constraint {} on {whole}", table.constraints().find(|own| own.0 == id)?.1),
+        Part::Constraint(id) => format!("constraint {} on {whole}", constraint_name(table, id)?),
         Part::Trigger(id) => format!("trigger {} on {whole}", table.triggers.iter().find(|own| own.id == id)?.name),
         Part::Policy(id) => {
             format!("policy {} on {whole}", table.row_security.policies.iter().find(|own| own.id == id)?.name)
@@ -65,7 +67,7 @@ fn type_part(context: &Context, ty: &TypeDescriptor, part: Part) -> Option<Strin
             let attributes = context.catalog.declared_fields(FieldOwner::Type(ty.id));
             format!("column {} of composite type {name}", attributes.iter().find(|own| own.0 == id)?.1)
         }
-        Part::Constraint(id) => format!("constraint {}", ty.domain()?.checks.iter().find(|own| own.id == id)?.name),
+        Part::Constraint(id) => format!("constraint {}", domain_constraint_name(ty, id)?),
         _ => return None,
     })
 }
