@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use sql_catalog::dependency::{DependencyKind, Edge, ObjectAddress};
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{CastDescriptor, Catalog, Language, Table};
+use sql_catalog::{CastDescriptor, Catalog, Language, NotNullConstraint, Table};
 use sql_context::{PostgresVersion, Row};
 
+use super::user_types::listed_not_null;
 use super::{Rows, char, class_id, int4, oid};
 use crate::ObjectId;
 
@@ -77,6 +78,10 @@ fn add_table(context: &Context, table: &Table, all: &mut Vec<Dependency>) {
         all.push((("pg_constraint", constraint.id, 0), own, 'a'));
     }
 
+    for constraint in table.listed_not_nulls(context.version()) {
+        all.push((("pg_constraint", constraint.id, 0), ("pg_class", table.id, constraint.column.id), 'a'));
+    }
+
     for key in table.all_indexes().filter(|index| index.constraint && index.parent.is_some()) {
         if let Some(parent) = context.catalog.parent_constraint(table.id, key.id) {
             let constraint = ("pg_constraint", key.id, 0);
@@ -88,6 +93,9 @@ fn add_table(context: &Context, table: &Table, all: &mut Vec<Dependency>) {
 /// The rows of objects that have no descriptor, and of dependencies on them.
 fn add_others(context: &Context, all: &mut Vec<Dependency>) {
     all.extend(context.composites().map(|ty| (("pg_class", ty.relation_id(), 0), ("pg_type", ty.id, 0), 'i')));
+    for ty in context.types().filter(|ty| listed_not_null(context, ty).is_some()) {
+        all.push((("pg_constraint", NotNullConstraint::oid(ty.id, 0), 0), ("pg_type", ty.id, 0), 'a'));
+    }
 
     // pg_dump finds the members of a class or a family by these rows.
     for (group, member) in super::operator_class::members(context) {
