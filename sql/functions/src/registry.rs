@@ -344,6 +344,8 @@ pub struct Resolved {
     /// The order that a call of [`crate::SORT_KEY`] or [`crate::COLLATED`] encodes.
     pub order: Option<StringOrder>,
     pub(super) prepared: Prepared,
+    /// It is an `obj_description` that may ask for a large object. Only the executor can read such a comment.
+    pub reads_large_objects: bool,
 }
 
 impl Resolved {
@@ -401,6 +403,11 @@ impl Resolved {
     /// How it reads a system view, if it does. Only the executor can call those too.
     pub fn reads_view(&self) -> Option<&'static pg_catalog::ViewFunction> {
         if let Implementation::View(function) = self.overload.implementation { Some(function) } else { None }
+    }
+
+    /// Whether its result needs the executor.
+    pub fn waits(&self) -> bool {
+        self.prints().is_some() || self.reads_view().is_some() || self.reads_large_objects
     }
 
     /// What its one value is called in FROM, if that is not as the function is.
@@ -473,6 +480,7 @@ impl PartialEq for Resolved {
             && self.spreads == other.spreads
             && self.letters == other.letters
             && self.order == other.order
+            && self.reads_large_objects == other.reads_large_objects
     }
 }
 

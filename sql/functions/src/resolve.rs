@@ -67,7 +67,18 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         Ret::Columns(columns) => Type::record(fields_of(columns)),
     };
     let (letters, prepared) = Default::default();
-    Ok(Resolved { name, overload, types, typmods, spreads: false, result, letters, order: None, prepared })
+    Ok(Resolved {
+        name,
+        overload,
+        types,
+        typmods,
+        spreads: false,
+        result,
+        letters,
+        order: None,
+        prepared,
+        reads_large_objects: false,
+    })
 }
 
 /// The same where the last argument stands behind VARIADIC.
@@ -252,5 +263,6 @@ pub fn range_constructor(ty: PgType, given: &[PgType], spreads: bool) -> Option<
         letters: Default::default(),
         order: None,
         prepared: Default::default(),
+        reads_large_objects: false,
     })
 }

@@ -261,7 +261,7 @@ impl BoundRules {
         let mut needs_executor = false;
         condition.walk(&mut |part| {
             needs_executor |= match &part.op {
-                Op::Call(function) => function.prints().is_some() || function.reads_view().is_some(),
+                Op::Call(function) => function.waits(),
                 op => matches!(op, Op::Effect(Effect::Size(_) | Effect::Statistic(_))),
             }
         });

@@ -184,6 +184,8 @@ impl ExprBuilder<'_> {
         } else if function.extension() == Some("citext") && !self.context.session.types.folding.is_default() {
             function.letters = self.letters_for(&function, &[])?;
         }
+        function.reads_large_objects = function.name == "obj_description"
+            && args.get(1).and_then(Expr::as_const).is_none_or(|class| class.as_str() == Some("pg_largeobject"));
         self.changes_settings |= function.volatility() == sql_functions::Volatility::Effects;
         self.collated_call(function, args)
     }
@@ -244,12 +246,7 @@ impl ExprBuilder<'_> {
     }
 
     fn large_object_or_registry_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        let mut overloads = Vec::from_iter(LargeObjectFunction::named(name));
-        if name == "obj_description"
-            && args.get(1).and_then(Expr::as_const).and_then(Datum::as_str) == Some("pg_largeobject")
-        {
-            overloads.push((&[PgType::Oid, PgType::Name], PgType::Text, LargeObjectFunction::Comment));
-        }
+        let overloads = Vec::from_iter(LargeObjectFunction::named(name));
         if overloads.is_empty() {
             return self.call(name, args);
         }

@@ -275,7 +275,7 @@ impl Op {
             Op::Call(function) => {
                 Traits::COSTLY.when(!function.is_cheap())
                     | Traits::UNBOUNDED.when(function.is_unbounded())
-                    | Traits::WAITS.when(function.prints().is_some() || function.reads_view().is_some())
+                    | Traits::WAITS.when(function.waits())
                     | Traits::VOLATILE.when(function.volatility() >= Volatility::Volatile)
                     | (Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES)
                         .when(function.volatility() == Volatility::Effects)

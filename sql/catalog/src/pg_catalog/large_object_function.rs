@@ -24,8 +24,6 @@ pub enum LargeObjectFunction {
     Truncate,
     Truncate64,
     HasPrivilege,
-    /// `obj_description(oid, 'pg_largeobject')`.
-    Comment,
 }
 
 type Signature = (&'static str, &'static [PgType], PgType, LargeObjectFunction);
@@ -62,12 +60,12 @@ impl LargeObjectFunction {
 
     /// The names by which they can be called.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        SIGNATURES.iter().map(|(name, ..)| *name).chain([Self::Comment.name()])
+        SIGNATURES.iter().map(|(name, ..)| *name)
     }
 
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
-        SIGNATURES.iter().find(|(.., own)| *own == self).map_or("obj_description", |(name, ..)| name)
+        SIGNATURES.iter().find(|(.., own)| *own == self).expect("every function is listed").0
     }
 
     /// Whether it changes an object.

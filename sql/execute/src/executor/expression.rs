@@ -249,6 +249,12 @@ impl<'p> Execution<'p> {
                 Op::Call(function) if let Some(function) = function.reads_view() => {
                     Ok(Box::pin(self.read_view(function, &values)).await?.pop().unwrap_or_default())
                 }
+                Op::Call(function) if function.reads_large_objects => {
+                    match guarded(|| function.call(self.running.functions(), &values))? {
+                        Datum::Null => Box::pin(super::large_object_scan::comment(self.running, &values)).await,
+                        comment => Ok(comment),
+                    }
+                }
                 Op::Call(function) if let Some(function) = function.prints() => {
                     sql_context::interrupt::check()?;
                     let context = self.running.with_current_settings().functions().to_owned();

@@ -59,6 +59,21 @@ impl LargeObjectScan {
     }
 }
 
+/// The comment on a large object, if the arguments of `obj_description` can stand for one.
+pub(super) async fn comment(running: &Running, args: &[Datum]) -> Result<Datum> {
+    let Some(id) = pg_catalog::oid_argument(args, 0) else { return Ok(Datum::Null) };
+    let (manager, database_id) = (&running.sequences.node.manager, running.view.database_id);
+    let tables = match args.get(1).map(Datum::as_str) {
+        Some(Some("pg_largeobject")) => LargeObjectTables::find(manager, &running.catalog, database_id).await?,
+        Some(_) => None,
+        None => LargeObjectTables::of(&manager.current(), database_id),
+    };
+    let Some(tables) = tables else { return Ok(Datum::Null) };
+
+    let transaction = running.transaction.clone();
+    LargeObjectStore { tables, transaction, own_writes: OwnWrites::BeforeStatement }.comment(id).await
+}
+
 fn metadata_row(context: &Context, row: Row) -> Row {
     let object = LargeObject::of_row(&row);
     vec![Datum::Oid(object.id), Datum::Oid(object.owner), sql_pg_catalog::acl(context, &object.acl)]

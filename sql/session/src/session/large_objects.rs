@@ -86,10 +86,6 @@ impl<'a> Call<'a> {
             Function::Tell | Function::Tell64 => self.tell(),
             Function::Truncate | Function::Truncate64 => self.truncate().await,
             Function::HasPrivilege => self.has_privilege().await,
-            Function::Comment => match self.find_store().await? {
-                Some(store) => before_statement(store).comment(self.oid()).await,
-                None => Ok(Datum::Null),
-            },
         }
     }
 
