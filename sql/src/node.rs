@@ -103,6 +103,18 @@ impl SqlNode {
         self.shared.resources.reload_requests.notified().await;
     }
 
+    /// Sets the result of `pg_conf_load_time()` to the present.
+    pub fn record_reload(&self) {
+        if let Ok(now) = self.shared.resources.database.now() {
+            self.shared.sessions.update_node(|node| node.loaded_micros = (now.wall_ns / 1_000).cast_signed());
+        }
+    }
+
+    /// Sets the ID that `pg_control_system()` reports.
+    pub fn set_cluster_id(&self, id: u128) {
+        self.shared.sessions.update_node(|node| node.cluster_id = id);
+    }
+
     /// The newest catalog that this node knows.
     pub fn catalog(&self) -> Arc<sql_catalog::Catalog> {
         self.shared.catalog()

@@ -36,6 +36,8 @@ pub struct Access {
     pub secret: Vec<u8>,
     /// Shared by the SQL port and the console.
     pub(crate) throttle: Throttle,
+    /// Notified after each reload.
+    pub(crate) reloaded: tokio::sync::Notify,
 }
 
 /// The loaded contents of a certificate directory.
@@ -82,6 +84,7 @@ impl Access {
         };
         let throttle = Throttle::new(sql::password::random_bytes()?);
         Ok(Access {
+            reloaded: tokio::sync::Notify::new(),
             certificates,
             hba_file: hba_file.map(Path::to_owned),
             rules: Mutex::new(Arc::new(rules)),

@@ -363,8 +363,10 @@ impl StartingNode {
         let _ = http_state.node.set(NodeProbe::new(&kv, &shared));
         shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
         self.options.trace_collector.into_iter().for_each(|collector| collector.export(&shared.sql, &self.http));
+        shared.sql.set_cluster_id(kv.cluster_id());
         sql_port.open(Arc::clone(&shared));
-        drop(connections.spawn("pg_reload_conf", reload::forward(shared.sql.clone(), self.options.reload_requests)));
+        let reloads = reload::forward(shared.sql.clone(), self.options.reload_requests, Arc::clone(&shared.access));
+        drop(connections.spawn("pg_reload_conf", reloads));
         let kv = Arc::new(kv);
         let (monitor, key) = (Arc::clone(&http_state.monitor), self.options.store.key);
         let history = http::history_file::keep(monitor, kv.admin(), self.options.data, key, self.clients.clone());

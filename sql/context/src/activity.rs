@@ -30,9 +30,20 @@ const NODES: u64 = 1 << 11;
 #[derive(Debug, Default)]
 pub struct Sessions(Mutex<OpenSessions>);
 
+/// What SQL functions tell about a node. Times are in microseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeInfo {
+    /// When it started.
+    pub started_micros: i64,
+    /// When it last reloaded its certificates and access rules, or else when it started.
+    pub loaded_micros: i64,
+    /// The ID of its cluster.
+    pub cluster_id: u128,
+}
+
 #[derive(Debug, Default)]
 struct OpenSessions {
-    node_started_micros: i64,
+    node: NodeInfo,
     last_id: u64,
     /// Each with its ID, by what is left of that in its process ID.
     by_number: BTreeMap<u64, (u64, Weak<Activity>)>,
@@ -214,7 +225,13 @@ impl Phase {
 impl Sessions {
     /// No sessions yet, on a node that started at so many microseconds since the Unix epoch.
     pub fn new(node_started_micros: i64) -> Sessions {
-        Sessions(Mutex::new(OpenSessions { node_started_micros, ..OpenSessions::default() }))
+        let node = NodeInfo { started_micros: node_started_micros, loaded_micros: node_started_micros, cluster_id: 0 };
+        Sessions(Mutex::new(OpenSessions { node, ..OpenSessions::default() }))
+    }
+
+    /// Changes what the sessions know about their node.
+    pub fn update_node(&self, update: impl FnOnce(&mut NodeInfo)) {
+        update(&mut self.0.lock().node);
     }
 
     /// Whether the session of this ID is still there.
@@ -282,9 +299,9 @@ impl Activity {
         state.statement_micros = micros.or(state.statement_micros);
     }
 
-    /// When its node started, in microseconds since the Unix epoch.
-    pub fn node_started_micros(&self) -> i64 {
-        self.sessions.0.lock().node_started_micros
+    /// Its node.
+    pub fn node(&self) -> NodeInfo {
+        self.sessions.0.lock().node
     }
 
     /// A transaction begins, at so many microseconds since the Unix epoch.

@@ -221,7 +221,8 @@ impl Registry {
             let args = Vec::from_iter(function.key.map(|key| Arg::Is(function.view.columns[key].ty)));
             let result =
                 if let [(_, only)] = function.columns[..] { Ret::Is(only) } else { Ret::Columns(&function.columns) };
-            self.add(function.name, args, result, Implementation::View(function)).stable();
+            self.add(function.name, args, result, Implementation::View(function)).stable().is_strict =
+                !function.takes_null;
         }
     }
 

@@ -16,6 +16,12 @@ const EXTENSION: &[(&str, PgType)] = &[("name", Name), ("default_version", Text)
 const UPDATE_PATH: &[(&str, PgType)] = &[("source", Text), ("target", Text), ("path", Text)];
 const GRANT: &[(&str, PgType)] =
     &[("grantor", PgType::Oid), ("grantee", PgType::Oid), ("privilege_type", Text), ("is_grantable", Bool)];
+const CONTROL_SYSTEM: &[(&str, PgType)] = &[
+    ("pg_control_version", Int4),
+    ("catalog_version_no", Int4),
+    ("system_identifier", PgType::Int8),
+    ("pg_control_last_modified", PgType::TimestampTz),
+];
 static SETTING: LazyLock<Vec<(&str, PgType)>> =
     LazyLock::new(|| pg_settings().columns.iter().map(|column| (column.name, column.ty)).collect());
 
@@ -131,6 +137,15 @@ fn monitoring(r: &mut Registry) {
         r.strict(function, &[], result, |_, _| Ok(Datum::Null)).volatile();
     }
 
+    // No multixact is ever created, so the next ID stays 1. As in PostgreSQL, the invalid ID 0 is older than all.
+    r.strict("mxid_age", &[PgType::Xid], Int4, |_, a| {
+        Ok(Datum::Int4(match a[0].as_i64().unwrap_or_default() as i32 {
+            0 => i32::MAX,
+            id => 1_i32.wrapping_sub(id),
+        }))
+    })
+    .stable();
+
     // Every transaction publishes its statistics by the time that it ends.
     r.strict("pg_stat_force_next_flush", &[], PgType::Void, |_, _| name("")).volatile();
     r.strict("pg_stat_clear_snapshot", &[], PgType::Void, |call, _| {
@@ -142,9 +157,19 @@ fn monitoring(r: &mut Registry) {
 
 fn server(r: &mut Registry) {
     r.strict("pg_postmaster_start_time", &[], PgType::TimestampTz, |call, _| {
-        Ok(Datum::TimestampTz(call.context.session.activity.node_started_micros()))
+        Ok(Datum::TimestampTz(call.context.session.activity.node().started_micros))
     })
     .stable();
+    r.strict("pg_conf_load_time", &[], PgType::TimestampTz, |call, _| {
+        Ok(Datum::TimestampTz(call.context.session.activity.node().loaded_micros))
+    })
+    .stable();
+    // The other fields describe PostgreSQL's control file.
+    r.polymorphic("pg_control_system", &[], Ret::Columns(CONTROL_SYSTEM), |call, _| {
+        let identifier = Datum::Int8(call.context.session.activity.node().cluster_id as i64 & i64::MAX);
+        Datum::record(fields_of(CONTROL_SYSTEM), vec![Datum::Null, Datum::Null, identifier, Datum::Null])
+    })
+    .volatile();
     // Every extension has one version.
     r.set("pg_extension_update_paths", &[Arg::Is(Name)], Ret::Columns(UPDATE_PATH), |_, a| {
         if text(&a[0]) != "plpgsql" && sql_catalog::Extension::named(text(&a[0])).is_none() {
@@ -204,6 +229,16 @@ fn settings(r: &mut Registry) {
     r.set("pg_show_all_settings", &[], Ret::Columns(&SETTING), |call, _| {
         let (fields, rows) = (fields_of(&SETTING), pg_catalog::pg_settings(pg_settings(), &call.context.to_owned()));
         Ok(Box::new(rows.into_iter().map(move |row| Datum::record(fields.clone(), row))))
+    })
+    .stable();
+    r.strict("pg_settings_get_flags", &[Text], PgType::TextArray, |call, a| {
+        Ok(match sql_context::settings::definition(text(&a[0])) {
+            Some(known) => Datum::array(Text, known.flags().map(Datum::from).collect()),
+            None if call.context.session.settings.show(text(&a[0])).is_ok() => {
+                Datum::array(Text, vec!["NO_SHOW_ALL".into()])
+            }
+            None => Datum::Null,
+        })
     })
     .stable();
     r.set("pg_available_extensions", &[], Ret::Columns(EXTENSION), |_, _| {

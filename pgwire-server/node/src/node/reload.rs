@@ -18,18 +18,22 @@ pub(super) fn start(requests: Arc<Notify>, access: Arc<Access>, metrics: Arc<Met
                 metrics.resources.set_certificate_expiry(certificate, expiry);
             }
             requests.notified().await;
-            let access = Arc::clone(&access);
-            let has_failed = pool.blocking(move || reload(&access)).await;
+            let shared = Arc::clone(&access);
+            let has_failed = pool.blocking(move || reload(&shared)).await;
+            access.reloaded.notify_one();
             metrics.clients.reloaded(has_failed);
         }
     }));
 }
 
-/// Turns calls of `pg_reload_conf()` into requests.
-pub(super) async fn forward(sql: SqlNode, requests: Arc<Notify>) {
+/// Turns calls of `pg_reload_conf()` into requests, and reports each reload to `pg_conf_load_time()`.
+pub(super) async fn forward(sql: SqlNode, requests: Arc<Notify>, access: Arc<Access>) {
     loop {
-        sql.reload_requested().await;
-        requests.notify_one();
+        tokio::select! {
+            biased;
+            () = access.reloaded.notified() => sql.record_reload(),
+            () = sql.reload_requested() => requests.notify_one(),
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::errors::Result;
 use crate::tree::{Advisory, Comparison, Effect, Expr, Op, TransactionFunction};
 
 /// The functions that the executor computes itself: name, arguments, result.
-pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 35] = [
+pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 36] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::Transaction(TransactionFunction::Id)),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::Transaction(TransactionFunction::IdIfAssigned)),
@@ -47,6 +47,7 @@ pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 35] = [
     ("setval", &[PgType::Regclass, PgType::Int8, PgType::Bool], PgType::Int8, Effect::SetVal),
     ("pg_sleep", &[PgType::Float8], PgType::Void, Effect::Sleep),
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
+    ("pg_sleep_until", &[PgType::TimestampTz], PgType::Void, Effect::Sleep),
     ("pg_notification_queue_usage", &[], PgType::Float8, Effect::NotificationUsage),
     ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
     ("pg_blocking_pids", &[PgType::Int4], PgType::Int4Array, Effect::BlockingPids),

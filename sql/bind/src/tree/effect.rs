@@ -23,7 +23,7 @@ pub enum Effect {
     SequenceValue,
     /// `pg_get_sequence_data`: both columns as a row.
     SequenceData,
-    /// `pg_sleep` and `pg_sleep_for`.
+    /// `pg_sleep`, `pg_sleep_for` and `pg_sleep_until`.
     Sleep,
     /// `clock_timestamp`.
     ClockTimestamp,

@@ -13,14 +13,18 @@ pub struct ViewFunction {
     pub name: &'static str,
     /// The view, in the layout of PostgreSQL 15.
     pub view: &'static SystemTable,
+    /// Other views with the same key, whose columns follow those of the first.
+    pub joined: Vec<&'static SystemTable>,
     /// The position of the key, which is an OID or an integer.
     pub key: Option<usize>,
     /// The names and types of its results.
     pub columns: Vec<(&'static str, PgType)>,
-    /// Their positions in the view.
+    /// Their positions in the joined views.
     pub positions: Vec<usize>,
     /// Otherwise it returns the first row, or else `missing`.
     pub returns_set: bool,
+    /// NULL and -1 stand for all keys.
+    pub takes_null: bool,
     /// Its result for an unknown key.
     pub missing: Datum,
 }
@@ -40,7 +44,8 @@ const STATISTICS: [(&str, &str, bool, &str); 6] = [
          pg_stat_get_db_active_time=active_time pg_stat_get_db_idle_in_transaction_time=idle_in_transaction_time \
          pg_stat_get_db_sessions=sessions pg_stat_get_db_sessions_abandoned=sessions_abandoned \
          pg_stat_get_db_sessions_fatal=sessions_fatal pg_stat_get_db_sessions_killed=sessions_killed \
-         pg_stat_get_db_stat_reset_time=stats_reset",
+         pg_stat_get_db_stat_reset_time=stats_reset pg_stat_get_db_blocks_hit=blks_hit \
+         pg_stat_get_db_blk_read_time=blk_read_time pg_stat_get_db_blk_write_time=blk_write_time",
     ),
     (
         "pg_stat_database_conflicts",
@@ -87,8 +92,8 @@ const STATISTICS: [(&str, &str, bool, &str); 6] = [
     ),
 ];
 
-/// A function, its view, the key if it has one, whether it returns a set, and its columns. No columns stand for all.
-const ROWS: [(&str, &str, Option<&str>, bool, &str); 9] = [
+/// A function, its views, the key if it has one, whether it returns a set, and its columns. No columns stand for all.
+const ROWS: [(&str, &str, Option<&str>, bool, &str); 11] = [
     (
         "pg_available_extension_versions",
         "pg_available_extension_versions",
@@ -107,6 +112,17 @@ const ROWS: [(&str, &str, Option<&str>, bool, &str); 9] = [
         "start_value=seqstart minimum_value=seqmin maximum_value=seqmax increment=seqincrement cycle_option=seqcycle \
          cache_size=seqcache data_type=seqtypid",
     ),
+    (
+        "pg_stat_get_activity",
+        "pg_stat_activity pg_stat_ssl pg_stat_gssapi",
+        Some("pid"),
+        true,
+        "datid pid usesysid application_name state query wait_event_type wait_event xact_start query_start \
+         backend_start state_change client_addr client_hostname client_port backend_xid backend_xmin backend_type ssl \
+         sslversion=version sslcipher=cipher sslbits=bits ssl_client_dn=client_dn ssl_client_serial=client_serial \
+         ssl_issuer_dn=issuer_dn gss_auth=gss_authenticated gss_princ=principal gss_enc=encrypted leader_pid query_id",
+    ),
+    ("pg_stat_get_archiver", "pg_stat_archiver", None, false, ""),
     ("pg_stat_get_backend_idset", "pg_stat_activity", None, true, "pg_stat_get_backend_idset=pid"),
     ("pg_tablespace_databases", "pg_database", Some("dattablespace"), true, "pg_tablespace_databases=oid"),
     ("pg_timezone_abbrevs", "pg_timezone_abbrevs", None, true, ""),
@@ -140,9 +156,13 @@ impl ViewFunction {
         &ALL
     }
 
-    fn new(name: &'static str, view: &str, key: Option<&str>, returns_set: bool, columns: &'static str) -> Self {
-        let view = layout::table("pg_catalog", view).expect("the view exists");
-        let position = |column: &str| view.position(column).expect("the view has the column");
+    fn new(name: &'static str, views: &str, key: Option<&str>, returns_set: bool, columns: &'static str) -> Self {
+        let mut joined =
+            Vec::from_iter(views.split(' ').map(|view| layout::table("pg_catalog", view).expect("it exists")));
+        let all = Vec::from_iter(joined.iter().flat_map(|view| view.columns.iter().copied()));
+        let view = joined.remove(0);
+
+        let position = |column: &str| all.iter().position(|own| own.name == column).expect("a view has the column");
         let named = match columns {
             "" => Vec::from_iter(view.columns.iter().map(|column| (column.name, column.name))),
             _ => columns.split(' ').map(split).collect(),
@@ -151,8 +171,10 @@ impl ViewFunction {
         ViewFunction {
             name,
             view,
+            joined,
+            takes_null: name == "pg_stat_get_activity",
             key: key.map(position),
-            columns: named.iter().map(|(name, column)| (*name, view.columns[position(column)].ty)).collect(),
+            columns: named.iter().map(|(name, column)| (*name, all[position(column)].ty)).collect(),
             positions: named.iter().map(|(_, column)| position(column)).collect(),
             returns_set,
             missing: Datum::Null,

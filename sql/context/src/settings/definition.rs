@@ -144,6 +144,16 @@ impl Definition {
             || matches!(self.name, "distsql" | "plan_cache_mode" | "search_path" | "vectorize" | "work_mem")
     }
 
+    /// The result of `pg_settings_get_flags`. The other flags are about PostgreSQL's configuration file and tools.
+    pub fn flags(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let flags = [
+            ("EXPLAIN", self.is_about_planning()),
+            ("NO_RESET_ALL", super::special::is_told(self.name)),
+            ("NO_SHOW_ALL", UNLISTED.contains(&self.name)),
+        ];
+        flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag)
+    }
+
     /// The least and the greatest value of a number, in its unit.
     pub fn bounds(&self) -> Option<(&'static str, &'static str)> {
         self.range.split_once(',').filter(|_| self.vartype != "enum")

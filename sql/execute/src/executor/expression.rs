@@ -420,7 +420,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return Ok(Datum::Text(format!("{}.{:010}", snapshot.wall_ns, snapshot.logical)));
         }
         Effect::Sleep => {
-            tokio::time::sleep(sleep_duration(&args[0])).await;
+            tokio::time::sleep(sleep_duration(&args[0], running.resources.database.now()?.wall_ns)).await;
             return Ok(Datum::Text(String::new()));
         }
     }))
@@ -433,10 +433,11 @@ async fn call_advisory(running: &crate::Running, what: sql_bind::tree::Advisory,
     running.advisory_locks.call(&caller, what, args).await
 }
 
-fn sleep_duration(argument: &Datum) -> Duration {
+fn sleep_duration(argument: &Datum, now_ns: u64) -> Duration {
     let seconds = match argument {
         Datum::Interval(span) => span.comparable_micros() as f64 / 1e6,
         Datum::Float8(seconds) => *seconds,
+        Datum::TimestampTz(end_micros) => *end_micros as f64 / 1e6 - now_ns as f64 / 1e9,
         _ => 0.0,
     };
     Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)

@@ -15,7 +15,7 @@ pub(super) type ViewResults = BTreeMap<&'static str, BTreeMap<Option<i64>, Vec<D
 impl Execution<'_> {
     /// The values of a call: exactly one, unless the function returns a set.
     pub(super) async fn read_view(&mut self, function: &'static ViewFunction, args: &[Datum]) -> Result<Vec<Datum>> {
-        if args.iter().any(Datum::is_null) {
+        if args.iter().any(Datum::is_null) && !function.takes_null {
             return Ok(Vec::from_iter((!function.returns_set).then_some(Datum::Null)));
         }
 
@@ -31,7 +31,7 @@ impl Execution<'_> {
             let field = |(name, ty): &(&str, sql_types::PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
             let fields: Arc<[Field]> = function.columns.iter().map(field).collect();
             let mut by_key = BTreeMap::<_, Vec<_>>::new();
-            for row in system_scan::all_rows(function.view, self).await? {
+            for row in self.joined_rows(function).await? {
                 let mut values = Vec::from_iter(function.positions.iter().map(|position| row[*position].clone()));
                 let value = if values.len() == 1 { values.remove(0) } else { Datum::record(fields.clone(), values)? };
                 by_key.entry(function.key.and_then(|key| row[key].as_i64())).or_default().push(value);
@@ -39,7 +39,25 @@ impl Execution<'_> {
             self.view_results.insert(function.name, by_key);
         }
 
-        let found = self.view_results[function.name].get(&args.first().and_then(Datum::as_i64)).cloned();
-        Ok(found.unwrap_or_else(|| Vec::from_iter((!function.returns_set).then(|| function.missing.clone()))))
+        let (by_key, key) = (&self.view_results[function.name], args.first().and_then(Datum::as_i64));
+        if function.takes_null && matches!(key, None | Some(-1)) {
+            return Ok(by_key.values().flatten().cloned().collect());
+        }
+        let missing = || Vec::from_iter((!function.returns_set).then(|| function.missing.clone()));
+        Ok(by_key.get(&key).cloned().unwrap_or_else(missing))
+    }
+
+    /// The left join of the function's views. The key is the first column of all but the first.
+    async fn joined_rows(&mut self, function: &ViewFunction) -> Result<Vec<Vec<Datum>>> {
+        let mut rows = system_scan::all_rows(function.view, self).await?;
+        for view in &function.joined {
+            let others = system_scan::all_rows(view, self).await?;
+            let mut by_key = BTreeMap::from_iter(others.into_iter().map(|other| (other[0].as_i64(), other)));
+            for row in &mut rows {
+                let other = by_key.remove(&function.key.and_then(|key| row[key].as_i64()));
+                row.extend(other.unwrap_or_else(|| vec![Datum::Null; view.columns.len()]));
+            }
+        }
+        Ok(rows)
     }
 }

@@ -4,8 +4,8 @@ use sql_catalog::pg_catalog::{Context, oid_argument};
 use sql_error::SqlError;
 use sql_types::Datum;
 
-use crate::entry::Entry;
 use crate::ObjectId;
+use crate::entry::Entry;
 
 /// `pg_describe_object`.
 pub(super) fn description(context: &Context, arguments: &[Datum]) -> Result<Option<String>, SqlError> {

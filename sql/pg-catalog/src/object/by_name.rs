@@ -144,7 +144,8 @@ impl Request<'_> {
     fn named(&self, class: &'static str) -> Result<ObjectId> {
         let mut entries = Vec::from_iter(Entry::every(self.context, class).filter(|entry| self.is_named(entry)));
         let has_column = |suffix: &str| {
-            layout::table("pg_catalog", class).is_some_and(|table| table.columns.iter().any(|own| own.name.ends_with(suffix)))
+            layout::table("pg_catalog", class)
+                .is_some_and(|table| table.columns.iter().any(|own| own.name.ends_with(suffix)))
         };
         if !has_column("namespace") || class == "pg_extension" {
             only(self.names, "name")?;

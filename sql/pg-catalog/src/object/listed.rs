@@ -116,8 +116,14 @@ pub(super) fn relation_kind(code: &str) -> &'static str {
 
 /// The objects that a value of `defaclobjtype` stands for.
 pub(super) fn default_privileges_target(code: &str) -> Option<&'static str> {
-    let targets =
-        [("r", "tables"), ("S", "sequences"), ("f", "functions"), ("T", "types"), ("n", "schemas"), ("L", "large objects")];
+    let targets = [
+        ("r", "tables"),
+        ("S", "sequences"),
+        ("f", "functions"),
+        ("T", "types"),
+        ("n", "schemas"),
+        ("L", "large objects"),
+    ];
     targets.into_iter().find(|(own, _)| *own == code).map(|(_, target)| target)
 }
 
@@ -163,7 +169,9 @@ fn description_of(context: &Context, found: &ObjectIdentity) -> Option<String> {
             let [source, target] = [name, found.arguments.first()?].map(|ty| ty.trim_start_matches("pg_catalog."));
             format!("cast from {source} to {target}")
         }
-        "pg_opclass" | "pg_opfamily" => format!("{kind} {} for access method {}", quote_identifier(name), found.names[0]),
+        "pg_opclass" | "pg_opfamily" => {
+            format!("{kind} {} for access method {}", quote_identifier(name), found.names[0])
+        }
         "pg_default_acl" => {
             let target = default_privileges_target(found.arguments.first()?)?.replace("tables", "relations");
             let place = found.names.get(1).map(|schema| format!(" in schema {schema}")).unwrap_or_default();

@@ -50,6 +50,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "datlocale",
             "datcollversion",
             "datacl",
+            "datminmxid",
         ],
     );
     for database in context.catalog.databases() {
@@ -72,6 +73,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             super::optional(database.locale.icu.as_deref()),
             super::optional(database.locale.version()),
             acl(context, &database.acl),
+            oid(1),
         ]);
     }
     rows.finish()
@@ -243,6 +245,19 @@ pub fn pg_stat_ssl(table: &SystemTable, context: &Context, sessions: Vec<Session
 
         let pid = Datum::Int4(session.backend_pid as i32);
         rows.push([pid, is_encrypted, version, cipher, bits, optional(subject), serial, optional(issuer)]);
+    }
+    rows.finish()
+}
+
+/// The rows of `pg_stat_gssapi`. No session uses GSSAPI.
+pub fn pg_stat_gssapi(table: &SystemTable, context: &Context, sessions: Vec<SessionReport>) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["pid"]).with_fixed(
+        table,
+        ["gss_authenticated", "encrypted", "credentials_delegated"].map(|name| (name, super::FALSE)),
+    );
+    let roles = context.roles();
+    for session in sessions.into_iter().filter(|session| roles.sees_sessions_of(session.user_id)) {
+        rows.push([Datum::Int4(session.backend_pid as i32)]);
     }
     rows.finish()
 }

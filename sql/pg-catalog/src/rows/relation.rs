@@ -38,7 +38,7 @@ struct Class<'a> {
     has_children: bool,
 }
 
-const CLASS_COLUMNS: [&str; 26] = [
+const CLASS_COLUMNS: [&str; 27] = [
     "oid",
     "relname",
     "relnamespace",
@@ -65,6 +65,7 @@ const CLASS_COLUMNS: [&str; 26] = [
     "relhassubclass",
     "relpartbound",
     "reloftype",
+    "relminmxid",
 ];
 
 pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
@@ -114,6 +115,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
             Datum::Bool(class.has_children),
             optional(user.and_then(|table| partition::bound(context, table))),
             oid(user.and_then(|table| table.of_type).unwrap_or(0)),
+            oid(matches!(class.kind, 'r' | 'm').into()),
         ]);
     }
     rows.finish()

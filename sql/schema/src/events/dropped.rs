@@ -28,7 +28,9 @@ pub(super) fn rows(record: &EventRecord, before: &Context, gone: &[ObjectAddress
         if is_part_of_dropped && matches!(object.part, Part::Column(_)) {
             continue;
         }
-        let Some(found) = identify(before, *object).filter(|found| found.object.class != "pg_event_trigger") else { continue };
+        let Some(found) = identify(before, *object).filter(|found| found.object.class != "pg_event_trigger") else {
+            continue;
+        };
 
         let is_original = record.drop_targets.contains(object)
             || !(is_part_of_dropped || dependent.contains(object) || normal.contains(object));

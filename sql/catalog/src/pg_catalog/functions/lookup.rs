@@ -5,6 +5,7 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Encoding, PgType};
 
 use super::{Definition, fallible, oid_argument, optional, strict};
+use crate::ObjectDefinition;
 use crate::pg_catalog::Context;
 use crate::pg_catalog::builtin::{function_name, row_of};
 
@@ -68,6 +69,18 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     fallible("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
         find_object(context, arguments, PgType::Regoperator)
+    }),
+    fallible("pg_collation_actual_version", PgType::Text, (1, 1), |context, arguments| {
+        let id = oid_argument(arguments, 0).unwrap_or(0);
+        match context.catalog.object(id).map(|object| &object.definition) {
+            Some(ObjectDefinition::Collation(collation)) => Ok(optional(collation.locale.version())),
+            _ => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("collation with OID {id} does not exist"))),
+        }
+    }),
+    fallible("pg_database_collation_actual_version", PgType::Text, (1, 1), |context, arguments| {
+        let id = oid_argument(arguments, 0).unwrap_or(0);
+        let missing = || SqlError::new(code::UNDEFINED_OBJECT, format!("database with OID {id} does not exist"));
+        Ok(optional(context.catalog.database_by_id(id).ok_or_else(missing)?.locale.version()))
     }),
     strict("getdatabaseencoding", PgType::Name, (0, 0), |_, _| Datum::from("UTF8")),
     strict("pg_get_userbyid", PgType::Name, (1, 1), |context, arguments| {
