@@ -31,7 +31,7 @@ const FUNCTIONS: &[Function] = &[
 ];
 
 fn is_own_dictionary(session: &sql_context::SessionView, id: u32) -> bool {
-    let name = session.types.names.as_ref().and_then(|names| names.text_search_name(id));
+    let name = session.types.names.as_ref().and_then(|names| names.schema_object_name(id));
     name.is_some_and(|name| name.rsplit('.').next() == Some("unaccent"))
 }
 

@@ -12,7 +12,7 @@ impl TypeSettings {
     /// Those of [`crate::Names::check_qualifier`] and [`TypeSettings::stored_object_oid`].
     pub fn object_oid(&self, name: &str, ty: PgType) -> Result<u32, SqlError> {
         let bare = match ty {
-            PgType::Regclass | PgType::Regproc => Some(name),
+            PgType::Regclass | PgType::Regproc | PgType::Regoper => Some(name),
             PgType::Regprocedure => split_unquoted(name, '(').next(),
             PgType::Regtype => split_unquoted(name, '[').next(),
             _ => None,
@@ -37,9 +37,9 @@ impl TypeSettings {
                 Some(oid) => Ok(oid),
                 None => Err(missing(code::UNDEFINED_TABLE, "relation", &qualified_name(name)?.join("."))),
             },
-            PgType::Regconfig | PgType::Regdictionary => match names {
-                Some(names) => names.text_search_oid(&qualified_name(name)?, ty),
-                None => Err(missing(code::UNDEFINED_OBJECT, "text search object", name)),
+            PgType::Regconfig | PgType::Regdictionary | PgType::Regcollation => match names {
+                Some(names) => names.schema_object_oid(&qualified_name(name)?, ty),
+                None => Err(missing(code::UNDEFINED_OBJECT, "object", name)),
             },
             PgType::Regtype => self.type_oid(name).ok_or_else(|| missing(code::UNDEFINED_OBJECT, "type", name)),
             PgType::Regnamespace => {
@@ -62,6 +62,11 @@ impl TypeSettings {
             PgType::Regprocedure => names
                 .and_then(|names| names.signature_oid(name))
                 .ok_or_else(|| missing(code::UNDEFINED_FUNCTION, "function", name)),
+            PgType::Regoper => match names.map(|names| names.operator_oids(name)).unwrap_or_default()[..] {
+                [only] => Ok(only),
+                [] => Err(SqlError::new(code::UNDEFINED_FUNCTION, format!("operator does not exist: {name}"))),
+                _ => Err(SqlError::new(code::AMBIGUOUS_FUNCTION, format!("more than one operator named {name}"))),
+            },
             PgType::Regoperator => names
                 .and_then(|names| names.operator_oid(name))
                 .ok_or_else(|| SqlError::new(code::UNDEFINED_FUNCTION, format!("operator does not exist: {name}"))),

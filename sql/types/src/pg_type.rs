@@ -174,6 +174,8 @@ pg_types! {
     PgSnapshot, PgSnapshotArray: "pg_snapshot", 5038, 5039, -1, 'U';
     TxidSnapshot, TxidSnapshotArray: "txid_snapshot", 2970, 2949, -1, 'U';
     Cid, CidArray: "cid", 29, 1012, 4, 'U';
+    Regoper, RegoperArray: "regoper", 2203, 2208, 4, 'N';
+    Regcollation, RegcollationArray: "regcollation", 4191, 4192, 4, 'N';
     Cube, CubeArray: "cube", 16_012, 16_013, -1, 'U';
     Citext, CitextArray: "citext", 16_000, 16_001, -1, 'S';
     Hstore, HstoreArray: "hstore", 16_002, 16_003, -1, 'U';
@@ -236,6 +238,8 @@ impl PgType {
                 | PgType::Regconfig
                 | PgType::Regdictionary
                 | PgType::Regoperator
+                | PgType::Regoper
+                | PgType::Regcollation
                 | PgType::Xid
         )
     }
@@ -265,6 +269,11 @@ impl PgType {
                 self.element().unwrap_or(self),
                 Cid | Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot
             )
+    }
+
+    /// The same for cluster version 5.
+    pub fn needs_version_6(self) -> bool {
+        matches!(self.element().unwrap_or(self), PgType::Regoper | PgType::Regcollation)
     }
 
     /// Whether values are figures in the plane.

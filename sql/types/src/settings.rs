@@ -68,13 +68,13 @@ pub trait Names: Send + Sync {
     fn schema_oid(&self, name: &str) -> Option<u32>;
     /// The name of a schema.
     fn schema_name(&self, oid: u32) -> Option<String>;
-    /// The OID that a name stands for as a `regconfig` or a `regdictionary`.
+    /// The OID that a name stands for as a `regconfig`, a `regdictionary` or a `regcollation`.
     ///
     /// # Errors
     /// 42704 if there is no such object.
-    fn text_search_oid(&self, parts: &[String], ty: crate::PgType) -> Result<u32, sql_error::SqlError>;
-    /// The name of a text search configuration or dictionary.
-    fn text_search_name(&self, oid: u32) -> Option<String>;
+    fn schema_object_oid(&self, parts: &[String], ty: crate::PgType) -> Result<u32, sql_error::SqlError>;
+    /// The name of such an object.
+    fn schema_object_name(&self, oid: u32) -> Option<String>;
     /// The OID of a role by name.
     fn role_oid(&self, name: &str) -> Option<u32>;
     /// The name of a role.
@@ -105,6 +105,14 @@ pub trait Names: Send + Sync {
     }
     /// The same of an operator.
     fn operator_signature(&self, _oid: u32) -> Option<String> {
+        None
+    }
+    /// The OIDs of the operators with a possibly qualified symbol.
+    fn operator_oids(&self, _symbol: &str) -> Vec<u32> {
+        Vec::new()
+    }
+    /// The symbol of an operator, with its schema unless the symbol alone finds only this one.
+    fn operator_name(&self, _oid: u32) -> Option<String> {
         None
     }
     /// The name of a function.

@@ -109,7 +109,7 @@ pub fn from_sqlparser(data_type: &DataType) -> Result<(PgType, i32), SqlError> {
 }
 
 /// PostgreSQL's types that are not here.
-const ABSENT: [&str; 3] = ["aclitem", "regcollation", "regoper"];
+const ABSENT: [&str; 1] = ["aclitem"];
 
 fn unknown_type(name: &str) -> SqlError {
     let lower = unicode::lowercase(name);

@@ -243,7 +243,7 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
         let overflow = || SqlError::new("22003", format!("value \"{text}\" is out of range for type {}", ty.typname()));
         return if fits { Ok(number as u32) } else { Err(overflow()) };
     }
-    if trimmed == "-" && ty != PgType::Oid {
+    if trimmed == "-" && !matches!(ty, PgType::Oid | PgType::Regoper) {
         return Ok(0);
     }
     match ty {
@@ -258,14 +258,17 @@ fn parse_oid(text: &str, ty: PgType, settings: &TypeSettings) -> Result<u32, Sql
 fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
     let names = settings.names.as_deref();
     let name = match ty {
-        _ if oid == 0 && ty != PgType::Oid && ty != PgType::Xid => Some("-".to_owned()),
+        _ if oid == 0 && !matches!(ty, PgType::Oid | PgType::Xid | PgType::Regoper) => Some("-".to_owned()),
         PgType::Regclass => names.and_then(|names| names.relation_name(oid)),
         PgType::Regtype => settings.user_types.by_oid(oid).map(|ty| settings.type_name(ty, -1)),
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),
         PgType::Regconfig if let Some(name) = configuration_name(oid) => Some(name.to_owned()),
-        PgType::Regconfig | PgType::Regdictionary => names.and_then(|names| names.text_search_name(oid)),
+        PgType::Regconfig | PgType::Regdictionary | PgType::Regcollation => {
+            names.and_then(|names| names.schema_object_name(oid))
+        }
+        PgType::Regoper => names.and_then(|names| names.operator_name(oid)),
         PgType::Regoperator => names.and_then(|names| names.operator_signature(oid)),
         PgType::Regprocedure => names.and_then(|names| names.signature(oid)),
         _ => None,

@@ -35,8 +35,8 @@ impl Descriptor {
         self.signature_types().into_iter().filter_map(|ty| PgType::relation_of_oid(ty.oid()))
     }
 
-    /// Whether it uses a base type that cluster version 4 cannot decode.
-    pub fn has_version_5_types(&self) -> bool {
+    /// Whether it uses a base type that passes a test.
+    pub fn has_type(&self, test: fn(PgType) -> bool) -> bool {
         let own = match self {
             Descriptor::Table(table) => table.columns.iter().map(|column| column.ty).collect(),
             Descriptor::Type(ty) => ty
@@ -48,7 +48,7 @@ impl Descriptor {
             other => other.signature_types(),
         };
         let trees = self.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        trees.flat_map(|tree| tree.declared_types()).chain(own).any(|ty| ty.needs_version_5())
+        trees.flat_map(|tree| tree.declared_types()).chain(own).any(test)
     }
 
     /// Whether it contains a resolved tree, which cluster version 4 cannot decode.

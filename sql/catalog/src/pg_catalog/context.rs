@@ -306,12 +306,16 @@ impl Names for Context {
         self.schema_name_of(oid).map(quote_identifier)
     }
 
-    fn text_search_oid(&self, parts: &[String], ty: PgType) -> Result<u32, SqlError> {
-        let class = if ty == PgType::Regconfig { ObjectClass::Configuration } else { ObjectClass::Dictionary };
+    fn schema_object_oid(&self, parts: &[String], ty: PgType) -> Result<u32, SqlError> {
+        let class = match ty {
+            PgType::Regconfig => ObjectClass::Configuration,
+            PgType::Regcollation => ObjectClass::Collation,
+            _ => ObjectClass::Dictionary,
+        };
         self.catalog.find_object(&self.session, class, parts).map(|object| object.id)
     }
 
-    fn text_search_name(&self, oid: u32) -> Option<String> {
+    fn schema_object_name(&self, oid: u32) -> Option<String> {
         self.object_name(oid)
     }
 
@@ -371,6 +375,18 @@ impl Names for Context {
         let symbol = name.strip_prefix("pg_catalog.").unwrap_or(name);
         let built_in = operators().iter().find(|operator| operator.symbol == symbol && sides == operator.sides);
         built_in.map(|found| found.id).or_else(|| self.user_operator_oid(name, &sides))
+    }
+
+    fn operator_oids(&self, symbol: &str) -> Vec<u32> {
+        self.operators_called(symbol).unwrap_or_default()
+    }
+
+    fn operator_name(&self, oid: u32) -> Option<String> {
+        let (schema_id, symbol) = self.operator_place(oid)?;
+        if self.operator_oids(symbol) == [oid] {
+            return Some(symbol.to_owned());
+        }
+        Some(format!("{}.{symbol}", quote_identifier(self.schema_name_of(schema_id)?)))
     }
 
     fn operator_signature(&self, oid: u32) -> Option<String> {

@@ -20,7 +20,8 @@ use crate::objects::ownership;
 use crate::types::array_dimensions;
 use crate::types::collation;
 
-const NEW_BASE_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
+const VERSION_5_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
+const VERSION_6_TYPES: Feature = Feature::v6("a stored object that uses regoper or regcollation");
 
 /// Older nodes would turn it into a UNIQUE constraint.
 const SECONDARY_PRIMARY_KEYS: Feature =
@@ -80,12 +81,7 @@ impl Ddl<'_> {
             crate::tables::sequence::notice_if_unordered(self, sequence);
         }
         ownership::check_gated_roles(self, &mut descriptor)?;
-        if let Err(gated) = self.node.cluster.require(NEW_BASE_TYPES)
-            && descriptor.has_version_5_types()
-            && !self.catalog().descriptor(descriptor.id()).is_some_and(|old| old.has_version_5_types())
-        {
-            return Err(gated);
-        }
+        self.check_base_types(&descriptor)?;
         Box::pin(row_type::admit_uses(self, &descriptor)).await?;
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;
@@ -107,6 +103,20 @@ impl Ddl<'_> {
         if !self.planned_tables.contains(&id) {
             let former = former.as_ref().map(|table| table.descriptor());
             Box::pin(crate::change::residency::place_new_indexes(self, id, former)).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses the first use of a base type that some nodes may not decode.
+    fn check_base_types(&self, descriptor: &Descriptor) -> Result<(), SqlError> {
+        let tests: [fn(PgType) -> bool; 2] = [PgType::needs_version_5, PgType::needs_version_6];
+        for (feature, is_new) in [VERSION_5_TYPES, VERSION_6_TYPES].into_iter().zip(tests) {
+            if let Err(gated) = self.node.cluster.require(feature)
+                && descriptor.has_type(is_new)
+                && !self.catalog().descriptor(descriptor.id()).is_some_and(|old| old.has_type(is_new))
+            {
+                return Err(gated);
+            }
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use sql_types::identifiers::{qualified_name, signature};
 
 use super::{Context, Relation, quote_identifier};
 use crate::pg_catalog::builtin::{Operator, operators};
-use crate::{ExtensionDescriptor, RoutineDescriptor, RoutineType};
+use crate::{ExtensionDescriptor, PG_CATALOG_OID, RoutineDescriptor, RoutineType};
 
 impl Context {
     /// The routines of the session's database, except operators.
@@ -22,12 +22,40 @@ impl Context {
 
     /// The user-defined operator with a possibly qualified symbol and these operand types.
     pub(in crate::pg_catalog) fn user_operator_oid(&self, name: &str, sides: &[u32]) -> Option<u32> {
-        let (schemas, symbol) = match name.rsplit_once('.') {
-            Some((schema, symbol)) => (vec![self.schema_id_of(qualified_name(schema).ok()?.last()?)?], symbol),
-            None => (self.function_schemas(), name),
-        };
+        let (schemas, symbol) = self.operator_schemas(name)?;
         let found = self.catalog.operators_named(&schemas, symbol);
         found.into_iter().find(|operator| operator.operand_oids() == sides).map(|operator| operator.id)
+    }
+
+    /// The operators of any origin with a possibly qualified symbol.
+    pub(super) fn operators_called(&self, name: &str) -> Option<Vec<u32>> {
+        let (schemas, symbol) = self.operator_schemas(name.trim())?;
+        let built_in = operators().iter().filter(|own| own.symbol == symbol && schemas.contains(&PG_CATALOG_OID));
+        let of_users = self.catalog.operators_named(&schemas, symbol).into_iter().map(|own| own.id);
+        let members = self.extension_members().filter(|(extension, member)| {
+            member.operator_of.is_some() && member.name == symbol && schemas.contains(&extension.schema_id)
+        });
+        Some(built_in.map(|own| own.id).chain(of_users).chain(members.map(|(_, member)| member.oid)).collect())
+    }
+
+    /// The schema and the symbol of an operator of any origin.
+    pub(super) fn operator_place(&self, id: u32) -> Option<(u32, &str)> {
+        if let Some(operator) = self.catalog.routine(id) {
+            return operator.operator.as_ref().map(|_| (operator.schema_id, operator.name.as_str()));
+        }
+        let built_in = operators().iter().find(|own| own.id == id).map(|own| (PG_CATALOG_OID, own.symbol));
+        built_in.or_else(|| {
+            let found = self.extension_members().find(|(_, member)| member.oid == id && member.operator_of.is_some());
+            found.map(|(extension, member)| (extension.schema_id, member.name))
+        })
+    }
+
+    /// The schemas to search for a possibly qualified symbol, and the symbol itself.
+    fn operator_schemas<'n>(&self, name: &'n str) -> Option<(Vec<u32>, &'n str)> {
+        Some(match name.rsplit_once('.') {
+            Some((schema, symbol)) => (vec![self.schema_id_of(qualified_name(schema).ok()?.last()?)?], symbol),
+            None => (self.function_schemas(), name),
+        })
     }
 
     /// The extensions of the session's database.

@@ -67,6 +67,12 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     fallible("to_regprocedure", PgType::Regprocedure, (1, 1), |context, arguments| {
         find_object(context, arguments, PgType::Regprocedure)
     }),
+    fallible("to_regoper", PgType::Regoper, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regoper)
+    }),
+    fallible("to_regcollation", PgType::Regcollation, (1, 1), |context, arguments| {
+        find_object(context, arguments, PgType::Regcollation)
+    }),
     fallible("to_regoperator", PgType::Regoperator, (1, 1), |context, arguments| {
         find_object(context, arguments, PgType::Regoperator)
     }),
