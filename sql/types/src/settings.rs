@@ -83,6 +83,10 @@ pub trait Names: Send + Sync {
     fn user_type_oid(&self, name: &str) -> Option<u32>;
     /// The name of such a type, qualified and quoted as the search path requires.
     fn user_type_name(&self, oid: u32) -> Option<String>;
+    /// The OID of a pseudo-type that only `pg_type` lists, such as `internal`.
+    fn listed_type_oid(&self, name: &str) -> Option<u32>;
+    /// The name of such a type.
+    fn listed_type_name(&self, oid: u32) -> Option<String>;
     /// The OID of the only function of that name.
     fn function_oid(&self, _name: &str) -> Option<u32> {
         None

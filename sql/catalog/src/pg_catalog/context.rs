@@ -340,6 +340,14 @@ impl Names for Context {
         of_user.or_else(|| PgType::from_oid(oid).filter(|ty| ty.is_from_extension()).map(|ty| self.type_name(ty, -1)))
     }
 
+    fn listed_type_oid(&self, name: &str) -> Option<u32> {
+        built_in_type_id(&built_in_name(name)?)
+    }
+
+    fn listed_type_name(&self, oid: u32) -> Option<String> {
+        built_in_type_name(oid).map(quote_identifier)
+    }
+
     fn function_oid(&self, name: &str) -> Option<u32> {
         match self.routines_called(name)[..] {
             [only] if built_in_name(name).is_none() || !self.yields_to_built_in(only) => Some(only.id),
