@@ -83,8 +83,8 @@ pub(crate) fn routine_definition(context: &Context, routine: &RoutineDescriptor)
         option(routine.is_strict, " STRICT"),
         option(routine.is_security_definer, " SECURITY DEFINER"),
         option(hints.is_leakproof, " LEAKPROOF"),
-        hints.cost.map(|cost| format!(" COST {cost}")),
-        hints.rows.map(|rows| format!(" ROWS {rows}")),
+        hints.cost.filter(|cost| *cost != 100.0).map(|cost| format!(" COST {cost}")),
+        hints.rows.filter(|rows| *rows != 1000.0).map(|rows| format!(" ROWS {rows}")),
     ];
     lines.extend(Some(options.into_iter().flatten().collect::<String>()).filter(|line| !line.is_empty()));
     lines.extend(routine.settings.iter().map(|(name, value)| {

@@ -192,6 +192,7 @@ fn string_notation(scope: Scope<'_>, node: &Node, call: &Call, args: &[String]) 
         |text: &String| parenthesize(scope.is_pretty() && needs_parentheses(scope.tree, node, 0), text.clone());
 
     Some(match (name.as_str(), args) {
+        ("pg_collation_for", [value]) => format!("COLLATION FOR ({value})"),
         ("normalize", [text]) => format!("NORMALIZE({text})"),
         ("normalize", [text, _]) => format!("NORMALIZE({text}, {})", form()?),
         ("is_normalized", [text]) => format!("({} IS NORMALIZED)", operand(text)),

@@ -126,13 +126,15 @@ impl Entry {
 }
 
 impl Column {
+    const FIRST_ADDED_ID: u32 = 1 << 31;
+
     fn new(id: u32, name: &str) -> Column {
         Column { id, default_name: name.to_owned(), name: name.to_owned() }
     }
 
     /// A column that was added after the definition was resolved. Its ID only has to be unique.
     fn added(position: usize, name: &str) -> Column {
-        Column::new(u32::MAX - position as u32, name)
+        Column::new(Self::FIRST_ADDED_ID + position as u32, name)
     }
 }
 
