@@ -86,6 +86,7 @@ def write_all():
         tables = {"pg_aggregate": f"aggfnoid {among(taken['pg_proc'] - listed('pg_proc'))}"}
     named = taken["pg_proc"] | column(ours, "SELECT amhandler::oid FROM pg_am")
     named |= column(ours, "SELECT oid FROM pg_proc WHERE oid < 10000 AND prorettype = 2279")  # Trigger functions
+    named |= column(theirs, "SELECT oid FROM pg_proc WHERE proname ~ '^(enum|domain)_(in|out|recv|send)$'")  # Of users' types
     for table, condition in {**tables, "pg_range": "true"}.items():
         for name in (name for name, ty in columns_of(table) if ty == "regproc" or name == "castfunc"):
             named |= column(theirs, f"SELECT {name}::oid FROM {table} WHERE {condition}")
@@ -95,7 +96,7 @@ def write_all():
     tables["pg_proc"] = f"oid {among(named)} AND (SELECT bool_and(one {types}) FROM {all_types} one)"
     if not is_newer:
         tables["pg_amproc"] = f"amprocfamily {families} AND amproc IN (SELECT oid FROM pg_proc WHERE {tables['pg_proc']})"
-    other = {"prosupport": "0", "prosrc": "proname", "proacl": "NULL", "prosqlbody": "NULL", "proargdefaults": "NULL"}
+    other = {"prosupport": "0", "prosrc": "proname", "proacl": "NULL", "prosqlbody": "NULL", "proargdefaults": "pg_get_expr(proargdefaults, 0)"}
     other |= {name: f"CASE WHEN {name} {known} THEN {name} ELSE 0 END" for name in ("oprcom", "oprnegate")}
     for table, condition in tables.items():
         shown = (other.get(name, f"{name}::oid" if ty == "regproc" else name) for name, ty in columns_of(table))

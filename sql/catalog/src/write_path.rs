@@ -93,6 +93,12 @@ impl WritePath {
         Ok(positions)
     }
 
+    /// Whether the command can succeed. INSERT and UPDATE need a column that no view on the path computes.
+    pub fn is_usable(&self) -> bool {
+        let mut columns = 0..self.relations[0].columns.len();
+        self.command == Command::Delete || self.relations.len() == 1 || columns.any(|at| self.positions(at).is_ok())
+    }
+
     fn action(&self) -> &'static str {
         match self.command {
             Command::Insert => "insert into",

@@ -117,7 +117,7 @@ fn tables(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<
                 None if context.catalog.is_temporary(user.schema_id) => "LOCAL TEMPORARY",
                 None => "BASE TABLE",
             }),
-            yes_or_no(WritePath::of(&context.catalog, user, Command::Insert, false).is_ok()),
+            yes_or_no(WritePath::of(&context.catalog, user, Command::Insert, false).is_ok_and(|path| path.is_usable())),
             yes_or_no(user.of_type.is_some()),
         ]);
     }
@@ -140,7 +140,7 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, names);
     let roles = context.roles();
     let mut push = |schema: Datum, name: &str, view: Option<&Arc<Table>>| {
-        let takes = |command| view.is_some_and(|view| WritePath::of(&context.catalog, view, command, false).is_ok());
+        let takes = |command| view.is_some_and(|view| WritePath::of(&context.catalog, view, command, false).is_ok_and(|path| path.is_usable()));
         let by_trigger = |command| yes_or_no(view.is_some_and(|view| view.has_instead_of(command)));
         rows.push([
             catalog(context),

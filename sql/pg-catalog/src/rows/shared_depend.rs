@@ -23,6 +23,13 @@ pub(super) fn pg_shdepend(table: &SystemTable, context: &Context) -> Vec<Row> {
             all.extend(header.owner.map(|owner| (object, owner, 'o')));
             all.extend(header.securable().into_iter().flat_map(|securable| roles_of(object, securable)));
         }
+
+        for defaults in &database.default_privileges {
+            let object = (database.id, "pg_default_acl", defaults.id, 0);
+            let listed = defaults.items.iter().flat_map(|item| [item.grantee, item.grantor]);
+            all.extend(listed.filter(|role| *role != defaults.role).map(|role| (object, role, 'a')));
+            all.insert((object, defaults.role, 'o'));
+        }
     }
     for one in catalog.tables() {
         let database = database(one.schema_id);

@@ -19,7 +19,7 @@ const MULTIRANGE_FUNCTIONS: [u32; 4] = [4231, 4232, 4233, 4234];
 /// A domain has these for input, and those of its base for output.
 const DOMAIN_INPUT: [u32; 2] = [2597, 2598];
 
-const TYPE_COLUMNS: [&str; 28] = [
+const TYPE_COLUMNS: [&str; 29] = [
     "oid",
     "typname",
     "typnamespace",
@@ -48,6 +48,7 @@ const TYPE_COLUMNS: [&str; 28] = [
     "typdefaultbin",
     "typdefault",
     "typacl",
+    "typanalyze",
 ];
 
 pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
@@ -128,7 +129,19 @@ fn type_row(
         default.clone(),
         default,
         if is_array { Datum::Null } else { acl(context, &ty.acl) },
+        oid(analyze_function(base)),
     ]
+}
+
+/// The OID of PostgreSQL's function that gathers the statistics of a type, or 0.
+fn analyze_function(ty: PgType) -> u32 {
+    match ty {
+        _ if ty.is_array() && !ty.is_vector() => 3816,
+        _ if ty.is_multirange() => 4242,
+        _ if ty.range().is_some() => 3916,
+        PgType::TsVector => 3688,
+        _ => 0,
+    }
 }
 
 pub(super) fn pg_enum(table: &SystemTable, context: &Context) -> Vec<Row> {

@@ -7,7 +7,7 @@ use super::{Compute, Definition, PrintFunction, oid_argument, optional, relation
 use crate::pg_catalog::Context;
 use crate::pg_catalog::builtin::built_in_type_name;
 use crate::pg_catalog::comments::{comment_on, comment_on_attribute};
-use crate::pg_catalog::context::Relation;
+use crate::pg_catalog::context::{Relation, index_columns};
 use crate::{IndexMethod, TablePart};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -90,14 +90,23 @@ fn format_type(context: &Context, arguments: &[Datum]) -> Datum {
     })
 }
 
-/// What an index can do with one of the columns of its key, counted from 1; NULL for another column or an unknown property.
+/// What an index can do with one of its columns, counted from 1; NULL for another column or an unknown property.
 fn index_column_has_property(context: &Context, arguments: &[Datum]) -> Datum {
     let relation = oid_argument(arguments, 0).and_then(|oid| context.relation(oid));
     let Some(Relation::Index(table, index)) = relation else { return Datum::Null };
     let place = oid_argument(arguments, 1).and_then(|number| number.checked_sub(1));
-    let Some(part) = place.and_then(|place| index.declared_columns().get(place as usize)) else { return Datum::Null };
+    let property = arguments[2].as_str().unwrap_or_default().to_ascii_lowercase();
+    let Some(part) = place.and_then(|place| index.declared_columns().get(place as usize)) else {
+        let is_included = place.is_some_and(|place| (place as usize) < index_columns(&table, &index).len());
+        return match &*property {
+            "returnable" if is_included => Datum::Bool(true),
+            "orderable" | "distance_orderable" if is_included => Datum::Bool(false),
+            _ => Datum::Null,
+        };
+    };
+
     let is_btree = index.method == IndexMethod::Btree;
-    Datum::Bool(match &*arguments[2].as_str().unwrap_or_default().to_ascii_lowercase() {
+    Datum::Bool(match &*property {
         "asc" => is_btree && !part.descending,
         "desc" => is_btree && part.descending,
         "nulls_first" => is_btree && part.nulls_first,

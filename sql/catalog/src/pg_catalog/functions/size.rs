@@ -49,6 +49,7 @@ fn filenode(context: &Context, arguments: &[Datum], position: usize) -> Datum {
     let has_storage = |id: &u32| match context.relation(*id) {
         Some(Relation::Table(table)) => table.kind().has_storage(),
         Some(Relation::Index(..) | Relation::Sequence(_)) => true,
+        Some(Relation::System(table)) => table.kind == 'r',
         _ => false,
     };
     relation_argument(context, arguments, position).filter(has_storage).map_or(Datum::Null, Datum::Oid)
@@ -58,7 +59,7 @@ fn filenode(context: &Context, arguments: &[Datum], position: usize) -> Datum {
 fn path(context: &Context, arguments: &[Datum], command: Command) -> Option<WritePath> {
     let table = context.catalog.table(relation_argument(context, arguments, 0)?)?;
     let with_triggers = arguments.last().is_some_and(|last| last.as_bool() == Some(true) || last.as_str() == Some("t"));
-    WritePath::of(&context.catalog, table, command, with_triggers).ok()
+    WritePath::of(&context.catalog, table, command, with_triggers).ok().filter(WritePath::is_usable)
 }
 
 /// Whether the first argument is a user's permanent table; none if it is no relation.

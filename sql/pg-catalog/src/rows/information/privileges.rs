@@ -17,6 +17,11 @@ pub(super) fn applicable_roles(table: &SystemTable, context: &Context) -> Vec<Ro
             rows.push([text(&*member.name), text(context.catalog.role_name(of.role)), yes_or_no(of.is_admin)]);
         }
     }
+
+    let owner = context.catalog.database_by_id(context.session.database_id).map(|database| database.owner);
+    if let Some(owner) = owner.filter(|owner| roles.has(*owner) && table.name == "applicable_roles") {
+        rows.push([text(context.catalog.role_name(owner)), text("pg_database_owner"), yes_or_no(false)]);
+    }
     rows.finish()
 }
 
