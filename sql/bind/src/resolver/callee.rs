@@ -18,7 +18,7 @@ use sqlparser::ast;
 use super::{Resolver, Value};
 use crate::errors::{Result, fail, refuse_any};
 use crate::expressions::aggregate::CallKind;
-use crate::expressions::call::{has_built_in_name, is_built_in, is_implemented, is_output_placeholder};
+use crate::expressions::call::{built_in_accepts, has_built_in_name, is_built_in, is_implemented, is_output_placeholder};
 use crate::expressions::overloads::{Argument, Candidate, choose, given, named_arguments, with_types, written};
 use crate::expressions::window::is_window_function;
 use crate::names::name_parts;
@@ -79,16 +79,21 @@ impl Resolver<'_> {
     /// The OID of the procedure that CALL names.
     pub(super) fn choose_procedure(&self, parts: &[String], call: &Call, values: &[Value]) -> Result<u32> {
         let (name, args) = (parts.join("."), self.typed_arguments(call, values)?);
+        let not_a_procedure = || {
+            let message = format!("{} is not a procedure", written(parts, &args));
+            SqlError::new(code::WRONG_OBJECT_TYPE, message).hint("To call a function, use SELECT.")
+        };
+
         let Some((routine, _)) = choose(&name, self.routines_of(parts)?, &args, false, self.context)? else {
+            let types = Vec::from_iter(args.iter().map(|(_, value)| value.ty.clone()));
+            if built_in_accepts(name.trim_start_matches("pg_catalog."), &types, false) {
+                return Err(not_a_procedure());
+            }
             return Err(no_function(&name, &given(&args)).reworded(|text| text.replacen("function", "procedure", 1)));
         };
 
         self.require_open_schema(routine.id)?;
-        if !routine.is_procedure {
-            let message = format!("{} is not a procedure", written(parts, &args));
-            return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message).hint("To call a function, use SELECT."));
-        }
-        Ok(routine.id)
+        if routine.is_procedure { Ok(routine.id) } else { Err(not_a_procedure()) }
     }
 
     /// The names and types of the arguments.
