@@ -70,8 +70,12 @@ impl Needs {
     /// Whether a table's rows can name objects that [`Needs::of_objects`] does not find, as a `regtype` column does.
     pub fn are_in_rows(table: &TableDescriptor) -> bool {
         use PgType::{Regclass, Regcollation, Regnamespace, Regoper, Regoperator, Regproc, Regprocedure, Regtype};
-        stored_types(table)
-            .any(|ty| matches!(ty, Regclass | Regcollation | Regnamespace | Regoper | Regoperator | Regproc | Regprocedure | Regtype))
+        stored_types(table).any(|ty| {
+            matches!(
+                ty,
+                Regclass | Regcollation | Regnamespace | Regoper | Regoperator | Regproc | Regprocedure | Regtype
+            )
+        })
     }
 
     /// Whether a table's rows can name text search configurations or dictionaries.

@@ -41,7 +41,10 @@ impl TypeSettings {
                 Some(names) => names.schema_object_oid(&qualified_name(name)?, ty),
                 None => Err(missing(code::UNDEFINED_OBJECT, "object", name)),
             },
-            PgType::Regtype => self.type_oid(name).or_else(|| names?.listed_type_oid(name)).ok_or_else(|| missing(code::UNDEFINED_OBJECT, "type", name)),
+            PgType::Regtype => self
+                .type_oid(name)
+                .or_else(|| names?.listed_type_oid(name))
+                .ok_or_else(|| missing(code::UNDEFINED_OBJECT, "type", name)),
             PgType::Regnamespace => {
                 let name = simple_name(name)?;
                 let found = names.and_then(|names| names.schema_oid(&name));

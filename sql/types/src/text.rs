@@ -260,7 +260,11 @@ fn format_oid(oid: u32, ty: PgType, settings: &TypeSettings) -> String {
     let name = match ty {
         _ if oid == 0 && !matches!(ty, PgType::Oid | PgType::Xid | PgType::Regoper) => Some("-".to_owned()),
         PgType::Regclass => names.and_then(|names| names.relation_name(oid)),
-        PgType::Regtype => settings.user_types.by_oid(oid).map(|ty| settings.type_name(ty, -1)).or_else(|| names?.listed_type_name(oid)),
+        PgType::Regtype => settings
+            .user_types
+            .by_oid(oid)
+            .map(|ty| settings.type_name(ty, -1))
+            .or_else(|| names?.listed_type_name(oid)),
         PgType::Regnamespace => names.and_then(|names| names.schema_name(oid)),
         PgType::Regrole => names.and_then(|names| names.role_name(oid)),
         PgType::Regproc => names.and_then(|names| names.function_name(oid)),

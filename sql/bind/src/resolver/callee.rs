@@ -18,7 +18,9 @@ use sqlparser::ast;
 use super::{Resolver, Value};
 use crate::errors::{Result, fail, refuse_any};
 use crate::expressions::aggregate::CallKind;
-use crate::expressions::call::{built_in_accepts, has_built_in_name, is_built_in, is_implemented, is_output_placeholder};
+use crate::expressions::call::{
+    built_in_accepts, has_built_in_name, is_built_in, is_implemented, is_output_placeholder,
+};
 use crate::expressions::overloads::{Argument, Candidate, choose, given, named_arguments, with_types, written};
 use crate::expressions::window::is_window_function;
 use crate::names::name_parts;

@@ -67,14 +67,13 @@ impl<'a> Resolver<'a> {
     }
 
     fn system_item(&mut self, table: &'static SystemTable) -> Item<'a> {
-        let has_key = table.columns.first().is_some_and(|column| column.name == "oid");
         Item {
             columns: self.numbered_columns(table.columns.iter().map(|column| (column.name, column.ty.into()))),
             schema: Some(table.schema),
             relation: Some(table.oid),
             system_columns: match table.kind {
                 'v' => &[],
-                _ => &SYSTEM_COLUMNS[..SYSTEM_COLUMNS.len() - usize::from(!has_key)],
+                _ => SYSTEM_COLUMNS,
             },
             ..Item::default()
         }

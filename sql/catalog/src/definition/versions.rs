@@ -36,6 +36,7 @@ impl Tree {
                 .nodes
                 .iter()
                 .any(|node| self.literal(node).is_some_and(|constant| is_new_constant(constant, node.ty.base)))
+            || self.nodes.iter().any(|node| self.is_new_ctid(node))
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
 
@@ -64,6 +65,15 @@ impl Tree {
         let NodeKind::Column(reference) = node.kind else { return false };
         let range = &self[reference.range];
         matches!(range.kind, RangeKind::Cte(_)) && reference.column as usize > range.columns.len()
+    }
+
+    /// The `ctid` of a system table without OIDs.
+    fn is_new_ctid(&self, node: &Node) -> bool {
+        let NodeKind::SystemColumn(range, name) = &node.kind else { return false };
+        let Range { kind, columns, .. } = &self[*range];
+        name == "ctid"
+            && matches!(kind, RangeKind::System { .. })
+            && columns.first().is_some_and(|first| first != "oid")
     }
 
     fn literal<'t>(&'t self, node: &'t Node) -> Option<&'t Constant> {

@@ -140,7 +140,11 @@ fn views(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, names);
     let roles = context.roles();
     let mut push = |schema: Datum, name: &str, view: Option<&Arc<Table>>| {
-        let takes = |command| view.is_some_and(|view| WritePath::of(&context.catalog, view, command, false).is_ok_and(|path| path.is_usable()));
+        let takes = |command| {
+            view.is_some_and(|view| {
+                WritePath::of(&context.catalog, view, command, false).is_ok_and(|path| path.is_usable())
+            })
+        };
         let by_trigger = |command| yes_or_no(view.is_some_and(|view| view.has_instead_of(command)));
         rows.push([
             catalog(context),

@@ -112,9 +112,8 @@ fn literals(ty: PgType) -> &'static [&'static str] {
         DateRange | TsRange | TsTzRange => &["[2026-01-02,2026-02-03]", "(2026-01-02,)"],
         Int4Multirange | Int8Multirange | NumMultirange => &["{[1,3),[5,)}", "{}"],
         DateMultirange | TsMultirange | TsTzMultirange => &["{(,2026-01-02),[2026-02-03,2026-03-04]}"],
-        Oid | Xid | Regclass | Regtype | Regproc | Regprocedure | Regoper | Regoperator | Regnamespace | Regrole | Regcollation => {
-            &["4000000000"]
-        }
+        Oid | Xid | Regclass | Regtype | Regproc | Regprocedure | Regoper | Regoperator | Regnamespace | Regrole
+        | Regcollation => &["4000000000"],
         Regconfig => &["english", "simple"],
         Int2Vector | OidVector => &["1 2"],
         Int4Array => &["{}", "{{1,2},{3,4}}", "[0:1]={1,2}", "[2:3]={1,2}"],
