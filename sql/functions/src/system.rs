@@ -148,6 +148,13 @@ fn monitoring(r: &mut Registry) {
 
     // Every transaction publishes its statistics by the time that it ends.
     r.strict("pg_stat_force_next_flush", &[], PgType::Void, |_, _| name("")).volatile();
+    r.strict("pg_stat_get_snapshot_timestamp", &[], PgType::TimestampTz, |call, _| {
+        let session = call.context.session;
+        let is_used = session.settings.show("stats_fetch_consistency")? == "snapshot";
+        let taken = session.activity.statistics.lock().fetched.snapshot_micros;
+        Ok(taken.filter(|_| is_used).map_or(Datum::Null, Datum::TimestampTz))
+    })
+    .volatile();
     r.strict("pg_stat_clear_snapshot", &[], PgType::Void, |call, _| {
         call.context.session.activity.statistics.lock().fetched = Default::default();
         name("")

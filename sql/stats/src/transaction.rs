@@ -102,6 +102,8 @@ pub struct Fetched {
     pub reports: BTreeMap<Request, Report>,
     /// By OID.
     pub objects: BTreeMap<u32, ObjectStats>,
+    /// When it read them all at once, in microseconds since the Unix epoch.
+    pub snapshot_micros: Option<i64>,
 }
 
 /// The statistics of one table, index or routine, over all nodes.
