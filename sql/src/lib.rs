@@ -29,7 +29,7 @@ pub use node::SqlNode;
 pub use sql_catalog as catalog;
 pub use sql_context::activity::TlsDetails;
 pub use sql_context::memory::{ClientMemory, Hold, Meter, install_meter};
-pub use sql_context::{CancelToken, Column, Deadline, Row, SessionView, Timeouts};
+pub use sql_context::{AccessRule, CancelToken, Column, Deadline, Row, SessionView, Timeouts};
 pub use sql_context::{cpu, settings, share};
 pub use sql_destination as destination;
 pub use sql_error::{SqlError, code};

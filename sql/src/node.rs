@@ -110,6 +110,11 @@ impl SqlNode {
         }
     }
 
+    /// Sets the rows of `pg_hba_file_rules`.
+    pub fn set_access_rules(&self, rules: Arc<[sql_context::AccessRule]>) {
+        self.shared.sessions.update_node(|node| node.access_rules = rules);
+    }
+
     /// Sets the ID that `pg_control_system()` reports.
     pub fn set_cluster_id(&self, id: u128) {
         self.shared.sessions.update_node(|node| node.cluster_id = id);

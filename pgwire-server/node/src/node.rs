@@ -364,6 +364,7 @@ impl StartingNode {
         shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
         self.options.trace_collector.into_iter().for_each(|collector| collector.export(&shared.sql, &self.http));
         shared.sql.set_cluster_id(kv.cluster_id());
+        shared.sql.set_access_rules(shared.access.rules().listed());
         sql_port.open(Arc::clone(&shared));
         let reloads = reload::forward(shared.sql.clone(), self.options.reload_requests, Arc::clone(&shared.access));
         drop(connections.spawn("pg_reload_conf", reloads));

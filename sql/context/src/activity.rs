@@ -16,6 +16,7 @@ use sql_error::{SqlError, code};
 use sql_types::PgType;
 use txn::TxnId;
 
+use crate::node_info::NodeInfo;
 use crate::{CancelToken, User};
 
 /// As much of a statement as others are told: PostgreSQL's `track_activity_query_size`.
@@ -29,17 +30,6 @@ const NODES: u64 = 1 << 11;
 /// The open sessions of a node.
 #[derive(Debug, Default)]
 pub struct Sessions(Mutex<OpenSessions>);
-
-/// What SQL functions tell about a node. Times are in microseconds since the Unix epoch.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct NodeInfo {
-    /// When it started.
-    pub started_micros: i64,
-    /// When it last reloaded its certificates and access rules, or else when it started.
-    pub loaded_micros: i64,
-    /// The ID of its cluster.
-    pub cluster_id: u128,
-}
 
 #[derive(Debug, Default)]
 struct OpenSessions {
@@ -225,7 +215,7 @@ impl Phase {
 impl Sessions {
     /// No sessions yet, on a node that started at so many microseconds since the Unix epoch.
     pub fn new(node_started_micros: i64) -> Sessions {
-        let node = NodeInfo { started_micros: node_started_micros, loaded_micros: node_started_micros, cluster_id: 0 };
+        let node = NodeInfo { started_micros: node_started_micros, loaded_micros: node_started_micros, ..NodeInfo::default() };
         Sessions(Mutex::new(OpenSessions { node, ..OpenSessions::default() }))
     }
 
@@ -301,7 +291,7 @@ impl Activity {
 
     /// Its node.
     pub fn node(&self) -> NodeInfo {
-        self.sessions.0.lock().node
+        self.sessions.0.lock().node.clone()
     }
 
     /// A transaction begins, at so many microseconds since the Unix epoch.

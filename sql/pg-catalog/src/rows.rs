@@ -204,6 +204,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_collation" | "pg_ts_config" | "pg_ts_config_map" | "pg_ts_dict" => objects::user_rows,
         "pg_settings" => pg_settings,
         "pg_prepared_statements" => cluster::pg_prepared_statements,
+        "pg_hba_file_rules" => cluster::pg_hba_file_rules,
         "pg_cursors" => cluster::pg_cursors,
         "pg_wait_events" => cluster::pg_wait_events,
         "pg_timezone_names" => time_zones::pg_timezone_names,

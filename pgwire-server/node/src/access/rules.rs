@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
+use sql::AccessRule;
 
 use network::Network;
 
@@ -37,6 +38,7 @@ struct Rule {
     users: Field,
     network: Network,
     requirement: Requirement,
+    listed: AccessRule,
 }
 
 /// What a rule demands of a client.
@@ -105,12 +107,17 @@ impl Rules {
     pub(super) fn parse(text: &str, path: &Path) -> Result<Rules> {
         let mut rules = Vec::new();
         for (line, fields) in syntax::lines(text, path, 0)? {
-            match Rule::parse(fields, path.parent().unwrap_or(path)).with_context(|| format!("line {line}"))? {
+            match Rule::parse(fields, path, line).with_context(|| format!("line {line}"))? {
                 Some(rule) => rules.push(rule),
                 None => tracing::info!(line, "a local or hostgssenc rule in --hba-file matches no client"),
             }
         }
         Ok(Rules(rules))
+    }
+
+    /// The rows of `pg_hba_file_rules`.
+    pub(crate) fn listed(&self) -> Arc<[AccessRule]> {
+        self.0.iter().map(|rule| rule.listed.clone()).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -159,7 +166,7 @@ impl Fields {
 
 impl Rule {
     /// `None` for a kind of connection that the node does not offer.
-    fn parse(fields: Vec<Field>, directory: &Path) -> Result<Option<Rule>> {
+    fn parse(fields: Vec<Field>, path: &Path, line: usize) -> Result<Option<Rule>> {
         let mut fields = Fields(fields.into_iter());
         let kind = fields.single("connection type")?;
         let is_encrypted = match kind.as_str() {
@@ -173,11 +180,23 @@ impl Rule {
         let users = fields.list("user")?;
         let address = fields.single("address")?;
         let network = Network::parse(&address, || fields.single("netmask"))?;
-        let method = Method::parse(&fields.single("authentication method")?)?;
+        let method = fields.single("authentication method")?;
 
-        let requirement = Requirement::parse(method, fields, directory)?;
+        let texts = |field: &Field| Vec::from_iter(field.iter().map(|token| token.text.clone()));
+        let listed = AccessRule {
+            source: path.file_name().map(|_| (path.display().to_string(), line)),
+            kind: kind.clone(),
+            databases: texts(&databases),
+            users: texts(&users),
+            address: address.split('/').next().unwrap_or_default().to_owned(),
+            netmask: network.netmask().map(|mask| mask.to_string()),
+            method: method.clone(),
+            options: fields.0.as_slice().iter().flat_map(texts).collect(),
+        };
+
+        let requirement = Requirement::parse(Method::parse(&method)?, fields, path.parent().unwrap_or(path))?;
         ensure!(requirement.certificate.is_none() || kind == "hostssl", "clientcert can only be set on hostssl lines");
-        Ok(Some(Rule { is_encrypted, databases, users, network, requirement }))
+        Ok(Some(Rule { is_encrypted, databases, users, network, requirement, listed }))
     }
 }
 

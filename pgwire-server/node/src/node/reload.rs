@@ -26,12 +26,15 @@ pub(super) fn start(requests: Arc<Notify>, access: Arc<Access>, metrics: Arc<Met
     }));
 }
 
-/// Turns calls of `pg_reload_conf()` into requests, and reports each reload to `pg_conf_load_time()`.
+/// Turns calls of `pg_reload_conf()` into requests, and reports each reload to the SQL layer.
 pub(super) async fn forward(sql: SqlNode, requests: Arc<Notify>, access: Arc<Access>) {
     loop {
         tokio::select! {
             biased;
-            () = access.reloaded.notified() => sql.record_reload(),
+            () = access.reloaded.notified() => {
+                sql.set_access_rules(access.rules().listed());
+                sql.record_reload();
+            }
             () = sql.reload_requested() => requests.notify_one(),
         }
     }

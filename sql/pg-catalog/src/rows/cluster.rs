@@ -13,7 +13,7 @@ use sql_types::{Datum, PgType};
 
 use super::locks::lock_type;
 use super::roles::acl;
-use super::{Rows, char, oid, optional, text};
+use super::{Rows, char, int4, oid, optional, text, texts};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -210,6 +210,28 @@ pub(super) fn pg_wait_events(table: &SystemTable, _: &Context) -> Vec<Row> {
         ["Lock", "tuple", "Waiting for a row lock"],
     ] {
         rows.push(event.map(text));
+    }
+    rows.finish()
+}
+
+/// The rules that the session's node has loaded.
+pub(super) fn pg_hba_file_rules(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let names = ["rule_number", "file_name", "line_number", "type", "database", "user_name", "address", "netmask", "auth_method", "options"];
+    let mut rows = Rows::new(table, names);
+    for (number, rule) in (1..).zip(context.session.activity.node().access_rules.iter().cloned()) {
+        let (file, line) = rule.source.unzip();
+        rows.push([
+            Datum::Int4(number),
+            optional(file),
+            line.map_or(Datum::Null, int4),
+            text(rule.kind),
+            texts(rule.databases),
+            texts(rule.users),
+            text(rule.address),
+            optional(rule.netmask),
+            text(rule.method),
+            texts(rule.options),
+        ]);
     }
     rows.finish()
 }

@@ -45,6 +45,14 @@ impl Network {
         Ok(Network::Masked { address, mask })
     }
 
+    pub fn netmask(self) -> Option<IpAddr> {
+        match self {
+            Network::Masked { address: IpAddr::V4(_), mask } => Some(Ipv4Addr::from_bits((mask >> 96) as u32).into()),
+            Network::Masked { mask, .. } => Some(Ipv6Addr::from_bits(mask).into()),
+            Network::All | Network::Localhost => None,
+        }
+    }
+
     pub fn contains(self, client: IpAddr) -> bool {
         let client = client.to_canonical();
         match self {
