@@ -215,7 +215,8 @@ impl Phase {
 impl Sessions {
     /// No sessions yet, on a node that started at so many microseconds since the Unix epoch.
     pub fn new(node_started_micros: i64) -> Sessions {
-        let node = NodeInfo { started_micros: node_started_micros, loaded_micros: node_started_micros, ..NodeInfo::default() };
+        let node =
+            NodeInfo { started_micros: node_started_micros, loaded_micros: node_started_micros, ..NodeInfo::default() };
         Sessions(Mutex::new(OpenSessions { node, ..OpenSessions::default() }))
     }
 

@@ -33,7 +33,12 @@ pub(super) async fn fetch(running: &Running, request: Request) -> Report {
     let cached_together = match (view.settings.show("stats_fetch_consistency").unwrap_or_default(), request) {
         ("snapshot", Request::Databases | Request::Relations(_)) => {
             if let Ok(now) = running.resources.database.now() {
-                view.activity.statistics.lock().fetched.snapshot_micros.get_or_insert((now.wall_ns / 1_000).cast_signed());
+                view.activity
+                    .statistics
+                    .lock()
+                    .fetched
+                    .snapshot_micros
+                    .get_or_insert((now.wall_ns / 1_000).cast_signed());
             }
             vec![Request::Databases, Request::Relations(view.database_id)]
         }

@@ -216,7 +216,18 @@ pub(super) fn pg_wait_events(table: &SystemTable, _: &Context) -> Vec<Row> {
 
 /// The rules that the session's node has loaded.
 pub(super) fn pg_hba_file_rules(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let names = ["rule_number", "file_name", "line_number", "type", "database", "user_name", "address", "netmask", "auth_method", "options"];
+    let names = [
+        "rule_number",
+        "file_name",
+        "line_number",
+        "type",
+        "database",
+        "user_name",
+        "address",
+        "netmask",
+        "auth_method",
+        "options",
+    ];
     let mut rows = Rows::new(table, names);
     for (number, rule) in (1..).zip(context.session.activity.node().access_rules.iter().cloned()) {
         let (file, line) = rule.source.unzip();
