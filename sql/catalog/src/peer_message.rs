@@ -209,6 +209,12 @@ pub struct SessionReport {
     /// When its last statement began to be executed, likewise.
     #[serde(rename = "statement_micros")]
     pub statement_micros: Option<i64>,
+    /// When `state` last changed, likewise. Nodes of cluster version 5 do not tell.
+    #[serde(rename = "state_micros", default, skip_serializing_if = "Option::is_none")]
+    pub state_micros: Option<i64>,
+    /// The ID that its open transaction was assigned. Nor do they tell this.
+    #[serde(rename = "transaction_number", default, skip_serializing_if = "Option::is_none")]
+    pub transaction_number: Option<u64>,
     /// The beginning of its last statement.
     #[serde(rename = "statement")]
     pub statement: String,
@@ -265,6 +271,11 @@ impl SessionReport {
             transaction: state.transaction_micros.and(state.transaction).map(TxnId::to_bytes),
             transaction_micros: state.transaction_micros,
             statement_micros: state.statement_micros,
+            state_micros: state.idle_micros.max(state.statement_micros),
+            transaction_number: state
+                .transaction_number
+                .filter(|(owner, _)| state.transaction_micros.and(state.transaction) == Some(*owner))
+                .map(|(_, number)| number),
             statement: state.statement.as_deref().unwrap_or_default().to_owned(),
             text: state
                 .statement_text

@@ -86,6 +86,8 @@ pub struct State {
     pub transaction_micros: Option<i64>,
     /// When its last statement began to be executed, likewise.
     pub statement_micros: Option<i64>,
+    /// When it last began to wait for its client, likewise.
+    pub idle_micros: Option<i64>,
     /// The beginning of its last statement.
     pub statement: Option<Arc<str>>,
     /// The text that this statement came in, unless that is too long to keep.
@@ -301,9 +303,12 @@ impl Activity {
         (state.transaction, state.transaction_micros) = (Some(transaction), Some(micros));
     }
 
-    /// It waits for its client.
-    pub fn rests(&self, phase: Phase, application_name: &str) {
+    /// It waits for its client. `micros` is the time, if the clock can tell.
+    pub fn rests(&self, phase: Phase, application_name: &str, micros: Option<i64>) {
         let mut state = self.state.lock();
+        if state.phase != phase || state.idle_micros.is_none() {
+            state.idle_micros = micros;
+        }
         state.phase = phase;
         state.query = None;
         state.transaction_micros.take_if(|_| phase == Phase::Idle);

@@ -519,7 +519,8 @@ impl Session {
             TransactionStatus::Failed => Phase::IdleInFailedTransaction,
         };
         self.settle_pending_definitions();
-        self.activity.rests(phase, &self.settings.frequent().application_name);
+        let micros = self.shared.database.now().ok().map(|now| (now.wall_ns / 1_000).cast_signed());
+        self.activity.rests(phase, &self.settings.frequent().application_name, micros);
     }
 
     /// What the session holds.

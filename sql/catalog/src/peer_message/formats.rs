@@ -42,6 +42,8 @@ fn peer_messages() {
         transaction: Some(TXN),
         transaction_micros: Some(100),
         statement_micros: Some(200),
+        state_micros: None,
+        transaction_number: None,
         statement: "select 1".into(),
         text: None,
         client: None,
@@ -50,6 +52,8 @@ fn peer_messages() {
     let client = Some(golden.json("ClientReport", client()));
     golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
     golden.json("SessionReport, with a text", SessionReport { text: Some("END;".into()), ..SessionReport::default() });
+    let (state_micros, transaction_number) = (Some(300), Some(9));
+    golden.json("SessionReport, with an ID", SessionReport { state_micros, transaction_number, ..SessionReport::default() });
 
     let lock = |table| LockReport {
         key: vec![4, 1],

@@ -79,6 +79,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
+const ACTIVITY_COLUMNS: [&str; 18] = ["datid","datname","pid","usesysid","usename","application_name","xact_start","query_start","wait_event_type","wait_event","state","query","backend_type","client_addr","client_port","backend_start","state_change","backend_xid"];
+
 /// The rows of `pg_stat_activity`, for which all nodes have to be asked first.
 pub fn pg_stat_activity(
     table: &SystemTable,
@@ -86,27 +88,7 @@ pub fn pg_stat_activity(
     sessions: Vec<SessionReport>,
     locks: &[LockReport],
 ) -> Vec<Row> {
-    let mut rows = Rows::new(
-        table,
-        [
-            "datid",
-            "datname",
-            "pid",
-            "usesysid",
-            "usename",
-            "application_name",
-            "xact_start",
-            "query_start",
-            "wait_event_type",
-            "wait_event",
-            "state",
-            "query",
-            "backend_type",
-            "client_addr",
-            "client_port",
-            "backend_start",
-        ],
-    );
+    let mut rows = Rows::new(table, ACTIVITY_COLUMNS);
     let roles = context.roles();
     let awaited: BTreeMap<_, _> =
         locks.iter().filter(|lock| !lock.is_granted).filter_map(|lock| Some((lock.backend_pid?, lock))).collect();
@@ -143,6 +125,8 @@ pub fn pg_stat_activity(
             shown(address),
             shown(port),
             shown(started),
+            shown(session.state_micros.map_or(Datum::Null, Datum::TimestampTz)),
+            session.transaction_number.map_or(Datum::Null, |number| oid(number as u32)),
         ]);
     }
     rows.finish()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_catalog::{DatabaseDescriptor, Privileges, RoleDescriptor};
-use sql_context::activity::{Phase, TlsDetails};
+use sql_context::activity::TlsDetails;
 use sql_context::settings::TcpSettings;
 use sql_error::{SqlError, code};
 
@@ -46,7 +46,7 @@ impl Session {
         let mut session = Session::new(shared, role.user(), database)?;
         session.connection_slot = Some(slot);
         session.take_first_settings(role, database, &params)?;
-        session.activity.rests(Phase::Idle, &session.settings.frequent().application_name);
+        session.rest();
         Ok(session)
     }
 
