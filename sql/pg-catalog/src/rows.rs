@@ -264,6 +264,10 @@ fn option_list(options: &[(String, String)]) -> Datum {
 const TRUE: Datum = Datum::Bool(true);
 const FALSE: Datum = Datum::Bool(false);
 
+/// Nothing is ever frozen, so these stand in for the oldest IDs. The age of 0 would tell monitors of a wraparound.
+const FIRST_TRANSACTION_ID: u32 = 3;
+const FIRST_MULTIXACT_ID: u32 = 1;
+
 /// The OIDs of the input, output, receive and send functions of array types.
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
 /// `array_subscript_handler`.

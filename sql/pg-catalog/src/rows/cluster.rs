@@ -13,7 +13,7 @@ use sql_types::{Datum, PgType};
 
 use super::locks::lock_type;
 use super::roles::acl;
-use super::{Rows, char, int4, oid, optional, text, texts};
+use super::{FIRST_MULTIXACT_ID, FIRST_TRANSACTION_ID, Rows, char, int4, oid, optional, text, texts};
 
 /// PostgreSQL's number for UTF-8.
 pub(super) const UTF8: i32 = 6;
@@ -51,6 +51,7 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             "datcollversion",
             "datacl",
             "datminmxid",
+            "datfrozenxid",
         ],
     );
     for database in context.catalog.databases() {
@@ -73,7 +74,8 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
             super::optional(database.locale.icu.as_deref()),
             super::optional(database.locale.version()),
             acl(context, &database.acl),
-            oid(1),
+            oid(FIRST_MULTIXACT_ID),
+            oid(FIRST_TRANSACTION_ID),
         ]);
     }
     rows.finish()

@@ -9,7 +9,7 @@ use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
 use super::roles::acl_of;
-use super::{FALSE, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+use super::{FALSE, FIRST_MULTIXACT_ID, FIRST_TRANSACTION_ID, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
 use crate::define::partition;
 use crate::deparse::Style;
 use crate::{Printer, Selection};
@@ -38,7 +38,7 @@ struct Class<'a> {
     has_children: bool,
 }
 
-const CLASS_COLUMNS: [&str; 27] = [
+const CLASS_COLUMNS: [&str; 28] = [
     "oid",
     "relname",
     "relnamespace",
@@ -66,6 +66,7 @@ const CLASS_COLUMNS: [&str; 27] = [
     "relpartbound",
     "reloftype",
     "relminmxid",
+    "relfrozenxid",
 ];
 
 pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
@@ -80,6 +81,7 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
         let view = user.and_then(|table| table.view.as_ref());
         let granted =
             user.map(|table| table.securable()).or_else(|| Some(context.catalog.sequence(class.id)?.securable()));
+        let oldest = |id| oid(if matches!(class.kind, 'r' | 'm') { id } else { 0 });
         rows.push([
             oid(class.id),
             text(class.name),
@@ -115,7 +117,8 @@ pub(super) fn pg_class(table: &SystemTable, context: &Context, selection: &Selec
             Datum::Bool(class.has_children),
             optional(user.and_then(|table| partition::bound(context, table))),
             oid(user.and_then(|table| table.of_type).unwrap_or(0)),
-            oid(matches!(class.kind, 'r' | 'm').into()),
+            oldest(FIRST_MULTIXACT_ID),
+            oldest(FIRST_TRANSACTION_ID),
         ]);
     }
     rows.finish()
