@@ -11,6 +11,7 @@ mod derived;
 mod extensions;
 mod headers;
 mod hierarchy;
+mod index_names;
 mod legacy;
 mod name_rules;
 mod names;

@@ -1,5 +1,7 @@
 //! Columns and their defaults.
 
+use std::borrow::Cow;
+
 use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SEQUENCE_COLUMNS, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
@@ -15,7 +17,7 @@ use crate::{Printer, Selection};
 struct Attribute<'a> {
     relation: u32,
     number: usize,
-    name: &'a str,
+    name: Cow<'a, str>,
     ty: Type,
     /// The declared dimensions of an array, unless that is 1.
     dimensions: Option<u8>,
@@ -31,11 +33,11 @@ struct Attribute<'a> {
 }
 
 impl<'a> Attribute<'a> {
-    fn plain(relation: u32, number: usize, name: &'a str, ty: impl Into<Type>) -> Self {
+    fn plain(relation: u32, number: usize, name: impl Into<Cow<'a, str>>, ty: impl Into<Type>) -> Self {
         Attribute {
             relation,
             number,
-            name,
+            name: name.into(),
             ty: ty.into(),
             dimensions: None,
             not_null: false,
@@ -182,9 +184,9 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
             ..Attribute::of(table.id, column, context.session.settings.postgres_version())
         }));
         for index in shown_indexes(table) {
-            let columns = index_columns(table, index).into_iter().enumerate();
-            all.extend(columns.map(|(at, column)| {
-                let name = if column.is_virtual() { "expr" } else { &column.name };
+            let columns = index_columns(table, index);
+            let names = context.catalog.index_column_names(table, columns.iter().map(|column| column.id));
+            all.extend(columns.into_iter().zip(names).enumerate().map(|(at, (column, name))| {
                 let tuning = column.is_virtual().then_some(&column.tuning);
                 let dimensions = if column.is_virtual() { Some(0) } else { column.array_dimensions };
                 Attribute { tuning, dimensions, ..Attribute::plain(index.id, at + 1, name, column.full_type()) }
@@ -202,7 +204,7 @@ fn attributes<'c>(context: &'c Context, selection: &Selection) -> Vec<Attribute<
         all.extend(
             columns.map(|(at, (name, ty))| Attribute {
                 not_null: true,
-                ..Attribute::plain(sequence.id, at + 1, name, *ty)
+                ..Attribute::plain(sequence.id, at + 1, *name, *ty)
             }),
         );
     }

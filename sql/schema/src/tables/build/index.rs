@@ -1,7 +1,6 @@
 //! Adds indexes and primary keys to a table's descriptor.
 
 use sql_bind::{Site, normalize};
-use sql_catalog::definition::{Callee, NodeKind};
 use sql_catalog::{IndexColumn, IndexDescriptor};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Expr, Ident};
@@ -163,42 +162,9 @@ impl TableBuilder<'_> {
         })
     }
 
-    /// The part of a generated index name that lists the columns. Repeated labels are numbered.
+    /// The part of a generated index name that lists the columns.
     fn column_labels(&self, index: &IndexDescriptor) -> String {
-        let mut labels: Vec<String> = Vec::new();
-
-        for id in index.columns.iter().map(|key| key.column_id).chain(index.included.iter().copied()) {
-            let label = self.column_label(id).unwrap_or("expr");
-            let numbered = (1..).map(|number| format!("{label}{number}"));
-            labels.extend(std::iter::once(label.to_owned()).chain(numbered).find(|label| !labels.contains(label)));
-        }
-        labels.join("_")
-    }
-
-    /// A column's name, or that of the function or column at the top of an index expression.
-    fn column_label(&self, id: u32) -> Option<&str> {
-        let column = self.table.column_by_id(id)?;
-        if !column.is_virtual() {
-            return Some(&column.name);
-        }
-
-        let tree = column.generated.as_ref()?.resolved()?;
-        let mut node = tree.expression()?;
-        while matches!(node.kind, NodeKind::Cast | NodeKind::ImplicitCast | NodeKind::Collate(_)) {
-            node = &tree[*node.args.first()?];
-        }
-
-        match &node.kind {
-            NodeKind::Column(reference) => self.column_label(reference.column),
-            NodeKind::Call(call) => match &call.callee {
-                Callee::BuiltIn(name) | Callee::Extension(_, name) => Some(name),
-                Callee::Constructor(id) => Some(&self.context.catalog.type_by_id(*id)?.name),
-                Callee::Routine(id) => {
-                    Some(&self.context.catalog.routine(*id).filter(|routine| routine.operator.is_none())?.name)
-                }
-            },
-            NodeKind::SqlJson(construct) => Some(construct.form.name()).filter(|name| name.starts_with("json")),
-            _ => None,
-        }
+        let ids = index.columns.iter().map(|key| key.column_id).chain(index.included.iter().copied());
+        self.context.catalog.index_column_names(&self.table, ids).join("_")
     }
 }
