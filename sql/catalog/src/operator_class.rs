@@ -84,7 +84,8 @@ impl OperatorClass {
         };
         let named =
             Self::all().filter(has_method).filter(|class| name.map_or(class.is_default, |name| class.name == name));
-        let named = Vec::from_iter(named);
+        let mut named = Vec::from_iter(named);
+        named.sort_by_key(|class| class.method != method.oid());
 
         let is_text = input_type(ty) == PgType::Text.oid() || ty == PgType::Citext;
         let relabeled = [PgType::Text.oid(), PgType::Bpchar.oid()].into_iter().filter(|_| is_text);
