@@ -218,6 +218,7 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_stat_xact_user_tables" | "pg_stat_xact_all_tables" => counters::pg_stat_xact_tables,
         "pg_stat_xact_user_functions" => counters::pg_stat_xact_functions,
         "pg_stat_database_conflicts" => counters::pg_stat_database_conflicts,
+        "pg_statio_user_sequences" | "pg_statio_all_sequences" => relation::pg_statio_sequences,
         "pg_statio_user_tables" | "pg_statio_all_tables" => relation::pg_statio_tables,
         _ => return None,
     })

@@ -317,7 +317,7 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
 pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
-        Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead", "ev_action"]);
+        Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead", "ev_action"]).with_fixed(table, [("ev_qual", text("<>"))]);
     for view in context.tables().filter(|table| table.kind().has_query()) {
         let action = optional(super::view_action::action(view));
         rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE, action]);
@@ -330,6 +330,15 @@ pub(super) fn pg_statio_tables(table: &SystemTable, context: &Context) -> Vec<Ro
     let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
     for user in context.tables().filter(|table| table.kind().has_storage()) {
         rows.push([oid(user.id), optional(context.schema_name_of(user.schema_id)), text(&*user.name)]);
+    }
+    rows.finish()
+}
+
+/// The same for sequences.
+pub(super) fn pg_statio_sequences(table: &SystemTable, context: &Context) -> Vec<Row> {
+    let mut rows = Rows::new(table, ["relid", "schemaname", "relname"]);
+    for sequence in context.sequences() {
+        rows.push([oid(sequence.id), optional(context.schema_name_of(sequence.schema_id)), text(&*sequence.name)]);
     }
     rows.finish()
 }

@@ -62,7 +62,7 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
         oid(routine.schema_id),
         oid(routine.owner),
         oid(routine.language.entry().1),
-        Datum::Float4(hints.cost.unwrap_or(100.0)),
+        Datum::Float4(hints.cost.unwrap_or(if routine.aggregate.is_some() { 1.0 } else { 100.0 })),
         Datum::Float4(hints.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
         oid(variadic
             .and_then(|parameter| sql_functions::Polymorphism::variadic_element(parameter.ty.pg_type()))
