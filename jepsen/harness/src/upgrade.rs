@@ -63,6 +63,7 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE compressed (body text COMPRESSION lz4)",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
+    "CREATE TABLE collations (chosen regcollation)",
     "CREATE VIEW any_one AS SELECT any_value(1)",
     "CREATE TABLE merged (n int); CREATE VIEW merged_view AS SELECT n FROM merged;
      CREATE PROCEDURE clear_merged() BEGIN ATOMIC

@@ -53,7 +53,10 @@ fn peer_messages() {
     golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
     golden.json("SessionReport, with a text", SessionReport { text: Some("END;".into()), ..SessionReport::default() });
     let (state_micros, transaction_number) = (Some(300), Some(9));
-    golden.json("SessionReport, with an ID", SessionReport { state_micros, transaction_number, ..SessionReport::default() });
+    golden.json(
+        "SessionReport, with an ID",
+        SessionReport { state_micros, transaction_number, ..SessionReport::default() },
+    );
 
     let lock = |table| LockReport {
         key: vec![4, 1],

@@ -33,9 +33,7 @@ impl Catalog {
             NodeKind::Call(call) => match &call.callee {
                 Callee::BuiltIn(name) | Callee::Extension(_, name) => Some(name),
                 Callee::Constructor(id) => Some(&self.type_by_id(*id)?.name),
-                Callee::Routine(id) => {
-                    Some(&self.routine(*id).filter(|routine| routine.operator.is_none())?.name)
-                }
+                Callee::Routine(id) => Some(&self.routine(*id).filter(|routine| routine.operator.is_none())?.name),
             },
             NodeKind::SqlJson(construct) => Some(construct.form.name()).filter(|name| name.starts_with("json")),
             _ => None,

@@ -81,7 +81,26 @@ pub(super) fn pg_database(table: &SystemTable, context: &Context) -> Vec<Row> {
     rows.finish()
 }
 
-const ACTIVITY_COLUMNS: [&str; 18] = ["datid","datname","pid","usesysid","usename","application_name","xact_start","query_start","wait_event_type","wait_event","state","query","backend_type","client_addr","client_port","backend_start","state_change","backend_xid"];
+const ACTIVITY_COLUMNS: [&str; 18] = [
+    "datid",
+    "datname",
+    "pid",
+    "usesysid",
+    "usename",
+    "application_name",
+    "xact_start",
+    "query_start",
+    "wait_event_type",
+    "wait_event",
+    "state",
+    "query",
+    "backend_type",
+    "client_addr",
+    "client_port",
+    "backend_start",
+    "state_change",
+    "backend_xid",
+];
 
 /// The rows of `pg_stat_activity`, for which all nodes have to be asked first.
 pub fn pg_stat_activity(

@@ -9,7 +9,9 @@ use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
 use super::roles::acl_of;
-use super::{FALSE, FIRST_MULTIXACT_ID, FIRST_TRANSACTION_ID, Rows, TRUE, char, int2, int4, oid, option_list, optional, text};
+use super::{
+    FALSE, FIRST_MULTIXACT_ID, FIRST_TRANSACTION_ID, Rows, TRUE, char, int2, int4, oid, option_list, optional, text,
+};
 use crate::define::partition;
 use crate::deparse::Style;
 use crate::{Printer, Selection};
@@ -317,7 +319,8 @@ pub(super) fn pg_matviews(table: &SystemTable, context: &Context) -> Vec<Row> {
 /// PostgreSQL keeps the query of a view as a rule, which has the view's OID here. There are no other rules.
 pub(super) fn pg_rewrite(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows =
-        Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead", "ev_action"]).with_fixed(table, [("ev_qual", text("<>"))]);
+        Rows::new(table, ["oid", "rulename", "ev_class", "ev_type", "ev_enabled", "is_instead", "ev_action"])
+            .with_fixed(table, [("ev_qual", text("<>"))]);
     for view in context.tables().filter(|table| table.kind().has_query()) {
         let action = optional(super::view_action::action(view));
         rows.push([oid(view.id), text("_RETURN"), oid(view.id), char('1'), char('O'), TRUE, action]);
