@@ -6,7 +6,7 @@ use sql_error::{SqlError, code};
 use sql_types::{Datum, Names, PgType};
 
 use super::ObjectId;
-use super::listed::{KINDS, default_privileges_target, relation_kind};
+use super::listed::{KINDS, default_privileges_target, member_number, relation_kind};
 use crate::entry::Entry;
 
 type Result<T> = std::result::Result<T, SqlError>;
@@ -62,7 +62,9 @@ impl Request<'_> {
                 self.found("pg_cast", casts.find(|entry| entry.oid("casttarget") == target))
             }
             "default acl" => self.default_privileges(),
-            "large object" | "operator of access method" | "function of access method" | "parameter ACL" => {
+            "operator of access method" => self.member("pg_amop", "amopfamily"),
+            "function of access method" => self.member("pg_amproc", "amprocfamily"),
+            "large object" | "parameter ACL" => {
                 Err(SqlError::unsupported(format!("pg_get_object_address for the type \"{}\"", self.kind)))
             }
             kind => match KINDS.into_iter().find(|(_, own)| *own == kind) {
@@ -124,6 +126,22 @@ impl Request<'_> {
         let qualifier = schema.last().map(|schema| quote_identifier(schema) + ".").unwrap_or_default();
         let signature = format!("{qualifier}{}({})", symbol[0], self.argument_list()?);
         Ok(ObjectId::new("pg_operator", self.context.object_oid(&signature, PgType::Regoperator)?))
+    }
+
+    /// An operator or a function of a family. The last name is its number.
+    fn member(&self, class: &'static str, family_column: &str) -> Result<ObjectId> {
+        let ([_, _, .., number], [left, right]) = (self.names, self.arguments) else {
+            return Err(invalid("expected at least 3 names and exactly 2 arguments"));
+        };
+        let names = &self.names[..self.names.len() - 1];
+        let family = Request { kind: "operator family", names, ..*self }.named("pg_opfamily")?;
+        let types = [self.type_id(left)?, self.type_id(right)?];
+
+        let found = Entry::all(self.context, class, family_column, family.id).find(|entry| {
+            number.parse::<u32>() == Ok(member_number(entry))
+                && [entry.oid("lefttype"), entry.oid("righttype")] == types
+        });
+        self.found(class, found)
     }
 
     fn default_privileges(&self) -> Result<ObjectId> {

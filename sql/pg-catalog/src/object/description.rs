@@ -6,7 +6,8 @@ use sql_catalog::definition::FieldOwner;
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::Relation;
-use sql_catalog::{CastDescriptor, Table, TypeDescriptor};
+use sql_catalog::{CastDescriptor, OperatorGroup, Table, TypeDescriptor};
+use sql_context::names::quote_identifier;
 
 use super::{constraint_name, domain_constraint_name};
 
@@ -20,6 +21,13 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
         type_part(context, ty, object.part)
     } else if let Some(cast) = catalog.get::<CastDescriptor>(id) {
         Some(format!("cast from {} to {}", context.type_name(cast.source, -1), context.type_name(cast.target, -1)))
+    } else if let Some(group) = catalog.get::<OperatorGroup>(id) {
+        let name = match context.is_operator_group_visible(group) {
+            true => quote_identifier(&group.name),
+            false => context.name_in_schema(group.schema_id, &group.name),
+        };
+        let kind = OperatorGroup::kind(group.class.is_some()).word;
+        Some(format!("{kind} {name} for access method {}", group.method.name()))
     } else if let Some(routine) = catalog.routine(id) {
         let kind = if routine.operator.is_some() { "operator" } else { "function" };
         Some(format!("{kind} {}", context.routine_signature(routine)))

@@ -89,6 +89,9 @@ fn other_descriptor(context: &Context, id: u32) -> Option<ObjectIdentity> {
             named.taking(context, routine.inputs().map(|input| input.ty.pg_type().oid()))
         }
         (Descriptor::Cast(cast), _) => ObjectIdentity::of_cast(context, cast.source.oid(), cast.target.oid()),
+        (Descriptor::OperatorGroup(group), _) => {
+            Some(ObjectIdentity::in_schema(context, kind.word, group.schema_id, name).using(group.method.name()))
+        }
         (Descriptor::Schema(_), _) => Some(ObjectIdentity::in_database(kind.word, &schema_name(context, id))),
         (Descriptor::Extension(_), _) | (_, Parent::Database(_)) => Some(ObjectIdentity::in_database(kind.word, name)),
         (_, Parent::Schema(schema_id)) => Some(ObjectIdentity::in_schema(context, kind.word, schema_id, name)),
@@ -161,6 +164,28 @@ impl ObjectIdentity {
             _ => format!("{}({})", self.identity, arguments.join(",")),
         };
         Some(ObjectIdentity { name: None, identity, arguments, ..self })
+    }
+
+    /// This operator class or family, with its access method.
+    pub(super) fn using(mut self, method: &str) -> Self {
+        self.identity += &format!(" USING {}", quote_identifier(method));
+        self.names.insert(0, method.to_owned());
+        self
+    }
+
+    /// The operator or function of this family that has a number and two types.
+    pub(super) fn member(
+        mut self,
+        context: &Context,
+        kind: &'static str,
+        number: u32,
+        types: [u32; 2],
+    ) -> Option<Self> {
+        let arguments = types.into_iter().map(|id| type_name(context, id)).collect::<Option<Vec<_>>>()?;
+        let word = kind.split(' ').next()?;
+        let identity = format!("{word} {number} ({}) of {}", arguments.join(", "), self.identity);
+        self.names.push(number.to_string());
+        Some(ObjectIdentity { kind, identity, names: self.names, arguments, ..Default::default() })
     }
 
     /// A column of this relation.

@@ -57,9 +57,6 @@ pub(super) fn identify(context: &Context, object: ObjectId) -> Result<ObjectIden
     let (_, kind) = KINDS.into_iter().find(|(class, _)| *class == object.class).ok_or_else(unsupported)?;
 
     let entry = Entry::of(context, object.class, object.id);
-    if entry.is_some() && matches!(object.class, "pg_amop" | "pg_amproc") {
-        return Err(unsupported());
-    }
     let found = entry.and_then(|entry| of_entry(context, object.class, kind, &entry, object.column));
     Ok(ObjectIdentity { object, ..found.unwrap_or_else(|| ObjectIdentity { kind, ..Default::default() }) })
 }
@@ -92,14 +89,20 @@ fn of_entry(context: &Context, class: &str, kind: &'static str, entry: &Entry, c
             named(kind).taking(context, sides.into_iter().filter(|ty| *ty != 0))?
         }
         "pg_opclass" | "pg_opfamily" => {
-            let (mut own, method) = (named(kind), Entry::of(context, "pg_am", entry.oid("method"))?);
-            own.identity += &format!(" USING {}", quote_identifier(method.text("name")));
-            own.names.insert(0, method.text("name").to_owned());
-            own
+            named(kind).using(Entry::of(context, "pg_am", entry.oid("method"))?.text("name"))
+        }
+        "pg_amop" | "pg_amproc" => {
+            let family = ObjectId::new("pg_opfamily", entry.oid("family")).identify(context).ok()?;
+            family.member(context, kind, member_number(entry), [entry.oid("lefttype"), entry.oid("righttype")])?
         }
         "pg_default_acl" => default_privileges(context, entry),
         _ => named(kind),
     })
+}
+
+/// The strategy or support number in a row of `pg_amop` or `pg_amproc`.
+pub(super) fn member_number(entry: &Entry) -> u32 {
+    entry.oid("amopstrategy").max(entry.oid("amprocnum"))
 }
 
 /// The kind that a value of `relkind` stands for.
@@ -151,9 +154,27 @@ pub(super) fn describe(context: &Context, object: ObjectId) -> Result<Option<Str
         "pg_type" if let Some(ty) = context.catalog.user_types().by_oid(object.id) => {
             ("type", Some(context.type_name(ty, -1)))
         }
+        "pg_amop" | "pg_amproc" => return Ok(describe_member(context, object)),
         _ => return Ok(description_of(context, &identify(context, object)?)),
     };
     Ok(name.map(|name| format!("{kind} {name}")))
+}
+
+fn describe_member(context: &Context, object: ObjectId) -> Option<String> {
+    let entry = Entry::of(context, object.class, object.id)?;
+    let (word, member) = match object.class {
+        "pg_amop" => ("operator", context.operator_signature(entry.oid("amopopr"))?),
+        _ => ("function", context.signature(entry.oid("amproc"))?),
+    };
+
+    let name = |side| Some(context.type_name(context.catalog.user_types().by_oid(entry.oid(side))?, -1));
+    let family = ObjectId::new("pg_opfamily", entry.oid("family")).describe(context).ok()??;
+    Some(format!(
+        "{word} {} ({}, {}) of {family}: {member}",
+        member_number(&entry),
+        name("lefttype")?,
+        name("righttype")?
+    ))
 }
 
 fn description_of(context: &Context, found: &ObjectIdentity) -> Option<String> {
