@@ -192,6 +192,18 @@ impl WrittenRow {
         computed
     }
 
+    /// Rewrites an expression without subqueries over the table's columns, instead of those of the views.
+    pub(crate) fn inline_views(&self, expr: &mut Expr) {
+        for (id, value) in self.computed_for(expr.columns()).into_iter().rev() {
+            expr.walk_mut(&mut |part| {
+                if part.as_column() == Some(id) {
+                    part.clone_from(&value);
+                }
+                part.derive_traits();
+            });
+        }
+    }
+
     /// The views that must show a new row, by name, the innermost first, each with the condition for that.
     pub fn check_options(&self) -> Vec<(&str, Expr)> {
         let (mut checks, mut cascades) = (Vec::new(), false);

@@ -14,21 +14,24 @@ use crate::errors::missing_constraint;
 use crate::expressions::columns::Clause;
 use crate::tree::{Columns, Expr, Node};
 
+/// `None` for a view whose triggers take the rows: it has no index that a row could conflict in.
 pub(super) fn bind(
     tree: &Tree,
     clause: &ConflictClause,
     target: &Target,
     range: RangeId,
     binder: &mut Binder<'_>,
-) -> Result<BoundConflict, SqlError> {
-    let table = target.written.table();
-    if table.is_plain_view() {
-        return Err(SqlError::unsupported("ON CONFLICT with an INSTEAD OF trigger"));
-    }
-
-    let mut used = Columns::new();
+) -> Result<Option<BoundConflict>, SqlError> {
+    let (table, mut used) = (target.written.table(), Columns::new());
     let (has_target, updates) =
         (clause.constraint.is_some() || !clause.elements.is_empty(), !clause.assignments.is_empty());
+    if table.is_plain_view() && has_target {
+        return Err(no_arbiter());
+    }
+    if table.is_plain_view() && !updates {
+        return Ok(None);
+    }
+
     let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
     let arbiters = match find_arbiters(tree, clause, target, &mut used, binder) {
         Err(_) if has_legacy_index => {
@@ -56,7 +59,8 @@ pub(super) fn bind(
         updates.then(|| bind_update(tree, clause, target, RangeId(range.0 + 1), &mut used, binder)).transpose()?;
 
     let arbiters = arbiters.iter().map(|index| index.id).collect();
-    Ok(BoundConflict { arbiters, uses_all_indexes: !has_target, update, reads_table: target.require_reading(&used)? })
+    let reads_table = target.require_reading(&used)?;
+    Ok(Some(BoundConflict { arbiters, uses_all_indexes: !has_target, update, reads_table }))
 }
 
 fn bind_update(
@@ -109,11 +113,6 @@ fn find_arbiters<'t>(
         return Ok(candidates.collect());
     }
 
-    let has_expressions = elements.iter().any(|element| !matches!(tree[*element].kind, NodeKind::Column(_)));
-    if written.named().is_plain_view() && (has_expressions || predicate.is_some()) {
-        return Err(SqlError::unsupported("ON CONFLICT with an expression or a predicate on a view"));
-    }
-
     let bind_element = |element: &NodeId| match tree[*element].kind {
         NodeKind::Column(column) => {
             let position = written.position(written.named_position(column.column)?, Privileges::SELECT)?;
@@ -121,9 +120,12 @@ fn find_arbiters<'t>(
         }
         _ => binder.in_clause(Clause::Plain("index expression"), |binder| binder.typed_expression(tree, *element)),
     };
-    let elements = elements.iter().map(bind_element).collect::<Result<Vec<Expr>, SqlError>>()?;
-    let predicate = binder.conditions(tree, *predicate, Clause::Plain("index predicate"))?;
+    let mut elements = elements.iter().map(bind_element).collect::<Result<Vec<Expr>, SqlError>>()?;
+    let mut predicate = binder.conditions(tree, *predicate, Clause::Plain("index predicate"))?;
     used.extend(elements.iter().chain(&predicate).flat_map(Expr::columns));
+    if written.named().is_plain_view() {
+        elements.iter_mut().chain(&mut predicate).for_each(|expr| row.inline_views(expr));
+    }
 
     let Node::Scan(scan) = &rel.node else { return Err(SqlError::internal("a table is not read by a scan")) };
     let scan = binder.with_unsearchable_columns(scan)?;
@@ -145,9 +147,13 @@ fn find_arbiters<'t>(
                 .all(|part| elements.iter().any(|expr| scan.is_column(part.column_id, expr)))
             && scan.is_covered(index, &predicate.iter().collect::<Vec<_>>())
     };
-    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
     // A dump creates routines before indexes, so a stored statement needs its arbiter only when it runs.
     let found =
         Some(candidates.filter(fits).collect::<Vec<_>>()).filter(|found| !found.is_empty() || binder.is_unchecked());
-    found.ok_or_else(|| SqlError::new(code::INVALID_COLUMN_REFERENCE, message))
+    found.ok_or_else(no_arbiter)
+}
+
+fn no_arbiter() -> SqlError {
+    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+    SqlError::new(code::INVALID_COLUMN_REFERENCE, message)
 }

@@ -13,7 +13,7 @@ use sql_types::Datum;
 use sqlparser::ast;
 
 use super::assignment::{ResolvedTarget, resolve_target};
-use super::bound::{BoundAction, BoundNewRows, BoundQuery, BoundWrite};
+use super::bound::{BoundAction, BoundConflict, BoundNewRows, BoundQuery, BoundWrite};
 use super::conflict;
 use super::defaults::{default_of, refuse_generated};
 use super::row_exprs::RowExprs;
@@ -105,7 +105,7 @@ pub(super) fn bind(
     let mut input = Input::of_insertion(tree, insertion, &written, binder)?;
     input.admit(insertion, &written)?;
 
-    let (mut returning, mut conflict, mut reads_table) = (None, None, false);
+    let (mut returning, mut conflict, mut reads_table) = (None, None::<BoundConflict>, false);
     if write.returning.is_some() || insertion.conflict.is_some() {
         let target = Target::add(&written, write.target, binder)?;
         returning = BoundReturning::bind(tree, write, &target, binder)?;
@@ -113,7 +113,9 @@ pub(super) fn bind(
             reads_table = target.require_reading(&returning.used)? || returning.reads_old_row;
         }
         if let Some(clause) = &insertion.conflict {
-            let clause = conflict.insert(conflict::bind(tree, clause, &target, write.target, binder)?);
+            conflict = conflict::bind(tree, clause, &target, write.target, binder)?;
+        }
+        if let Some(clause) = &mut conflict {
             reads_table |= clause.reads_table;
             if let Some((update, returning)) = clause.update.as_mut().zip(returning.as_ref()) {
                 update.values.outputs.extend(returning.other_values(&target.row, &|| command_name("UPDATE"), binder));

@@ -40,10 +40,19 @@ impl Tree {
             || self.ranges.iter().any(|range| self.is_new_range(range))
     }
 
-    /// The OIDs of the relations that its MERGE statements name. Nodes of version 5 refuse a view there.
-    pub fn merge_targets(&self) -> impl Iterator<Item = u32> {
-        self.queries.iter().filter_map(|query| match &query.body {
-            Body::Write(write) if matches!(write.action, WriteAction::Merge(_)) => match self[write.target].kind {
+    /// The OIDs of the relations that it writes in a way that nodes of version 5 refuse for a view: by MERGE, or with an
+    /// expression or a predicate after ON CONFLICT.
+    pub fn targets_needing_tables(&self) -> impl Iterator<Item = u32> {
+        let is_column = |element: &NodeId| matches!(self[*element].kind, NodeKind::Column(_));
+        let needs_table = move |action: &WriteAction| match action {
+            WriteAction::Insert(insertion) => {
+                insertion.conflict.iter().any(|clause| clause.predicate.is_some() || !clause.elements.iter().all(is_column))
+            }
+            action => matches!(action, WriteAction::Merge(_)),
+        };
+
+        self.queries.iter().filter_map(move |query| match &query.body {
+            Body::Write(write) if needs_table(&write.action) => match self[write.target].kind {
                 RangeKind::Relation { id, .. } => Some(id),
                 _ => None,
             },
