@@ -72,18 +72,21 @@ impl BoundNewRows {
 /// Binds the WHERE clause of COPY FROM over a complete row of the table, with a binder that has no columns yet.
 ///
 /// # Errors
-/// 0A000 if the condition needs more than the input row.
-pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, mut binder: Binder<'_>) -> Result<RowExprs, SqlError> {
+/// 42P10 for a generated column; 0A000 for a parameter or a subquery.
+pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, binder: &mut Binder<'_>) -> Result<RowExprs, SqlError> {
     binder.add_table(table)?;
     let conditions = binder.with_expression(condition, |binder, tree, root| {
         binder.conditions(tree, Some(root), Clause::Plain("COPY FROM WHERE conditions"))
     })?;
 
-    let uses_generated = conditions[0].uses(|id| table.columns[id].generated.is_some());
-    if binder.exprs.calls_routines || !binder.exprs.params.is_empty() || uses_generated {
-        return Err(SqlError::unsupported("a routine, a parameter or a generated column in COPY … WHERE"));
+    if conditions[0].uses(|id| table.columns.get(id).is_none_or(|column| column.generated.is_some())) {
+        let message = "generated columns are not supported in COPY FROM WHERE conditions";
+        return Err(SqlError::new(code::INVALID_COLUMN_REFERENCE, message));
     }
-    Ok(RowExprs::new((0..table.columns.len()).collect(), conditions, &binder))
+    if !binder.exprs.params.is_empty() {
+        return Err(SqlError::unsupported("a parameter in COPY … WHERE"));
+    }
+    Ok(RowExprs::new((0..table.columns.len()).collect(), conditions, binder))
 }
 
 pub(super) fn bind(

@@ -33,7 +33,7 @@ use crate::dml::insert::{NewRows, are_many};
 use crate::dml::pending::Pending;
 use crate::dml::routing::RoutedRow;
 use crate::dml::writer::Writer;
-use crate::executor::{InitPlans, project};
+use crate::executor::{InitPlans, has_effects, project};
 use crate::routines::Routines;
 
 /// Rows that are loaded at a time; and written, where there is no room for more.
@@ -320,8 +320,9 @@ impl CopyIn {
         self.new_rows.rules.begin(&self.running, &mut self.unchecked).await?;
         let is_at_once = self.load.is_none() && !self.new_rows.rules.go_row_by_row();
         let batch_rows = match is_at_once {
-            // A default's routine may read the rows before its own.
+            // A routine of a default or of the condition may read the rows before its own.
             _ if !self.defaults.is_empty() && self.running.routines.is_some() => 1,
+            _ if self.running.routines.is_some() && self.condition.as_ref().is_some_and(|own| has_effects(own)) => 1,
             _ if self.defaults.may_interact(self.new_rows.projection.as_ref()) => 1,
             true => usize::MAX,
             false => self.new_rows.batch_rows(),
@@ -431,7 +432,10 @@ impl CopyIn {
                     .map_err(|error| self.in_line(error, fields))?;
                 admitted.numbers.extend(routed.is_some().then_some(self.lines));
                 admitted.routed.extend(routed);
-            } else if rules.admit(&self.running, None, &mut row).await.map_err(|error| self.in_line(error, fields))? {
+            } else if rules.admit(&self.running, None, &mut row).await.map_err(|error| self.in_line(error, fields))?
+                // Unlike INSERT, COPY counts a row whatever its INSTEAD OF trigger returns.
+                || self.table.is_plain_view()
+            {
                 admitted.rows.push(row);
                 admitted.numbers.push(self.lines);
             }

@@ -56,14 +56,19 @@ impl Session {
         let names: Vec<&str> = targets.iter().map(|at| &*table.columns[*at].name).collect();
         let options = options.for_columns(&names, written)?;
         check_may_copy(&running, &table, &targets)?;
-        let calls_routines =
+
+        let mut calls_routines =
             used.iter().filter_map(|id| running.catalog.table(*id)).any(|table| table.calls_routines());
+        let condition = with_room(KEPT_LEVELS_MAX, || {
+            let mut binder = Binder::of_statement(running.functions(), statement, &[]);
+            let condition = condition.as_ref().map(|condition| copy_condition(&table, condition, &mut binder));
+            calls_routines |= binder.exprs.calls_routines;
+            condition.transpose()
+        })?;
+
         let may_load = !calls_routines && self.may_load(&table);
         let load = if may_load { BulkLoad::begin(&table, &running).await? } else { None };
         let running = Running { routines: calls_routines.then(Arc::default), ..self.running(Arc::from([])) };
-        let bind =
-            |condition| copy_condition(&table, condition, Binder::of_statement(running.functions(), statement, &[]));
-        let condition = with_room(KEPT_LEVELS_MAX, || condition.as_ref().map(bind)).transpose()?;
         Ok(Outcome::CopyIn(Box::new(CopyIn::new(running, table, targets, options, load)?.only_where(condition))))
     }
 
