@@ -24,10 +24,9 @@ impl Grammar<'_, '_> {
     pub(super) fn alter_sequence(&mut self) -> Result<StatementKind> {
         self.advance();
         let (if_exists, name) = (self.if_exists(), self.qualified_name()?);
-        self.refuse_any("ALTER SEQUENCE … ", &["set unlogged"])?;
         let change = match self.peek() {
             _ if self.at_end() => return self.unexpected(),
-            _ if self.take("set logged") => SequenceChange::Clauses(Box::default()),
+            _ if self.take("set logged") || self.take("set unlogged") => SequenceChange::Clauses(Box::default()),
             "rename" => SequenceChange::Rename(self.expect("rename to").and_then(|()| self.name())?),
             "set" => SequenceChange::SetSchema(self.expect("set schema").and_then(|()| self.name())?),
             "owner" => SequenceChange::SetOwner(self.owner()?),
@@ -51,11 +50,10 @@ impl Grammar<'_, '_> {
         if !self.take("(") {
             return Ok(SequenceClauses::default());
         }
-        let clauses = self.sequence_clauses(&["sequence", "restart", "owned", "logged"])?;
+        let clauses = self.sequence_clauses(&["sequence", "restart", "owned", "logged", "unlogged"])?;
         if self.at("as") {
             return Err(self.here(conflicting()));
         }
-        self.refuse_any("for an identity column, ", &["unlogged"])?;
         self.expect(")").map(|()| clauses)
     }
 
@@ -105,7 +103,7 @@ impl Grammar<'_, '_> {
             "owned" => clauses.owned_by = Some(self.expect("by").and_then(|()| self.qualified_name())?),
             "sequence" => clauses.name = Some(self.expect("name").and_then(|()| self.qualified_name())?),
             // Every sequence is logged.
-            "logged" => {}
+            "logged" | "unlogged" => {}
             "restart" => {
                 let has_value = self.take("with") || matches!(self.peek(), NUMBER | "+" | "-");
                 clauses.restart = Some(has_value.then(|| self.sequence_value()).transpose()?);
