@@ -73,7 +73,11 @@ impl BoundNewRows {
 ///
 /// # Errors
 /// 42P10 for a generated column; 0A000 for a parameter or a subquery.
-pub fn copy_condition(table: &Arc<Table>, condition: &ast::Expr, binder: &mut Binder<'_>) -> Result<RowExprs, SqlError> {
+pub fn copy_condition(
+    table: &Arc<Table>,
+    condition: &ast::Expr,
+    binder: &mut Binder<'_>,
+) -> Result<RowExprs, SqlError> {
     binder.add_table(table)?;
     let conditions = binder.with_expression(condition, |binder, tree, root| {
         binder.conditions(tree, Some(root), Clause::Plain("COPY FROM WHERE conditions"))
@@ -290,10 +294,15 @@ fn resolve_targets(
     let (table, mut targets) = (written.table(), Vec::<ResolvedTarget>::new());
     for column in columns {
         let (position, part) = resolve_target(tree, written, *column, Privileges::INSERT)?;
-        let earlier = targets.iter().find(|(earlier, _)| *earlier == position);
-        if earlier.is_some_and(|(_, earlier)| earlier.is_whole() || part.is_whole()) {
-            let message = format!("column \"{}\" specified more than once", table.columns[position].name);
-            return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
+        let earlier = targets.iter().position(|(earlier, _)| *earlier == position);
+        if let Some(at) = earlier.filter(|at| targets[*at].1.is_whole() || part.is_whole()) {
+            // Two columns of a view may stand for one of its table.
+            let name = &table.columns[position].name;
+            return Err(if tree.assigned_column(columns[at]) == tree.assigned_column(*column) {
+                SqlError::new(code::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
+            } else {
+                SqlError::syntax(format!("multiple assignments to same column \"{name}\""))
+            });
         }
         targets.push((position, part));
     }

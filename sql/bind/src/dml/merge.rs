@@ -101,6 +101,12 @@ fn join([(source, keeps_source), (target, keeps_target)]: [(Rel, bool); 2], on: 
 /// Finds the table that all actions write, or the view whose triggers do. Views on the way must allow each of them.
 fn written_by_all(tree: &Tree, write: &Write, when: &[WhenClause], binder: &mut Binder<'_>) -> Result<Written> {
     let (named, is_only) = named_relation(tree, write, binder)?;
+    if named.is_materialized_view() {
+        let message = format!("cannot execute MERGE on relation \"{}\"", named.name);
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message)
+            .detail("This operation is not supported for materialized views."));
+    }
+
     let commands = when.iter().flat_map(|clause| &clause.action).map(|action| match action {
         WriteAction::Insert(_) => Command::Insert,
         WriteAction::Delete => Command::Delete,

@@ -45,9 +45,10 @@ impl Tree {
     pub fn targets_needing_tables(&self) -> impl Iterator<Item = u32> {
         let is_column = |element: &NodeId| matches!(self[*element].kind, NodeKind::Column(_));
         let needs_table = move |action: &WriteAction| match action {
-            WriteAction::Insert(insertion) => {
-                insertion.conflict.iter().any(|clause| clause.predicate.is_some() || !clause.elements.iter().all(is_column))
-            }
+            WriteAction::Insert(insertion) => insertion
+                .conflict
+                .iter()
+                .any(|clause| clause.predicate.is_some() || !clause.elements.iter().all(is_column)),
             action => matches!(action, WriteAction::Merge(_)),
         };
 

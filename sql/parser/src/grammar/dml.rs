@@ -1,7 +1,7 @@
 //! INSERT, UPDATE and DELETE.
 
 use crate::dml::Returning;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sqlparser::ast::{AccessExpr, Expr, Ident, ObjectName};
 
 use super::query::nested_write;
@@ -144,9 +144,15 @@ impl Grammar<'_, '_> {
 
     fn conflict_element(&mut self) -> Result<Expr> {
         let element = self.index_column()?;
-        match element.operator_class.is_none() && element.column.options == Default::default() {
-            true => Ok(element.column.expr),
-            false => Err(SqlError::unsupported("ON CONFLICT with an operator class or an order")),
+        if element.column.options != Default::default() {
+            return Err(SqlError::new(
+                code::INVALID_COLUMN_REFERENCE,
+                "a sort order is not allowed in ON CONFLICT clause",
+            ));
+        }
+        match element.operator_class {
+            None => Ok(element.column.expr),
+            Some(_) => Err(SqlError::unsupported("ON CONFLICT with an operator class")),
         }
     }
 
