@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::definition::{NodeKind, RangeId, RangeKind, Tree, Write};
+use sql_catalog::definition::{RangeId, RangeKind, Tree, Write};
 use sql_catalog::partition_dump::loading_root;
 use sql_catalog::{Command, Privileges, Table};
 use sql_error::SqlError;
@@ -113,11 +113,8 @@ pub(super) fn include_descendants(written: &mut Written, is_only: bool, binder: 
     written.hierarchy = if is_only { None } else { binder.hierarchy_of(written.table()) };
 }
 
-/// The further commands whose policies apply to a statement that `reads` columns of its target, or names a system column
-/// of it. Some of those are computed from no column.
+/// The further commands whose policies apply to a statement that reads its target. `reads` tells whether the bound
+/// expressions do. Only the tree also has the references that were folded away, and those to system columns.
 pub(super) fn select_if(reads: bool, tree: &Tree, write: &Write) -> &'static [Command] {
-    let is_target = |range: &RangeId| [Some(write.target), write.old, write.new].contains(&Some(*range));
-    let is_system_column = |kind: &NodeKind| matches!(kind, NodeKind::SystemColumn(range, _) if is_target(range));
-
-    if reads || tree.nodes.iter().any(|node| is_system_column(&node.kind)) { &[Command::Select] } else { &[] }
+    if reads || tree.reads_target(write) { &[Command::Select] } else { &[] }
 }

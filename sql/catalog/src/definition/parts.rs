@@ -65,6 +65,17 @@ impl Tree {
         parts.0
     }
 
+    /// Whether one of its writes names a column of its target, or the whole row, other than to assign to it.
+    pub fn reads_target(&self, write: &Write) -> bool {
+        let is_target = |range: RangeId| [Some(write.target), write.old, write.new].contains(&Some(range));
+        let references = self.nodes.iter().filter(|node| match node.kind {
+            NodeKind::Column(column) => is_target(column.range),
+            NodeKind::WholeRow(range) | NodeKind::SystemColumn(range, _) => is_target(range),
+            _ => false,
+        });
+        references.count() > count_targets(&write.action)
+    }
+
     fn add_node(&self, id: NodeId, parts: &mut Parts) {
         let keys = |keys: &[SortKey<NodeId>]| Vec::from_iter(keys.iter().map(|key| key.key));
 
@@ -96,6 +107,20 @@ impl Write {
             parts.assignments(&conflict.assignments);
         }
         parts.0
+    }
+}
+
+/// The number of columns and parts of columns that an action assigns to. Each has one node for its column.
+fn count_targets(action: &WriteAction) -> usize {
+    let width = |clause: &SetClause| if let SetClause::Row(targets, _) = clause { targets.len() } else { 1 };
+    match action {
+        WriteAction::Insert(insertion) => {
+            let updated = insertion.conflict.iter().flat_map(|conflict| &conflict.assignments);
+            insertion.columns.len() + updated.map(width).sum::<usize>()
+        }
+        WriteAction::Update(clauses) => clauses.iter().map(width).sum(),
+        WriteAction::Delete => 0,
+        WriteAction::Merge(clauses) => clauses.iter().flat_map(|clause| &clause.action).map(count_targets).sum(),
     }
 }
 
