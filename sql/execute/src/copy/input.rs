@@ -507,6 +507,10 @@ impl CopyIn {
     /// Parses a line. A field that asks for a default is NULL for now.
     fn row(&self, fields: &Fields) -> Result<Row, LineError> {
         let malformed = |message: String| Err(SqlError::new(code::BAD_COPY_FILE_FORMAT, message).into());
+        // A line has at least one field, also if the table has no column.
+        if self.targets.is_empty() && fields.count() == 1 && fields.bytes() == 0 {
+            return Ok(Row::new());
+        }
         if fields.count() > self.targets.len() {
             return malformed("extra data after last expected column".to_owned());
         }
