@@ -84,7 +84,13 @@ impl Binder<'_> {
             NodeKind::SystemColumn(range, name) => {
                 self.exprs.reads_xmin |= name == "xmin";
                 let item = self.range_item(tree, *range).ok_or_else(|| missing("relation"))?;
-                let absent = || SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
+                let absent = || match self.exprs.clause() {
+                    Clause::Plain(place @ ("check constraint" | "column generation expression")) => SqlError::new(
+                        code::INVALID_COLUMN_REFERENCE,
+                        format!("cannot use system column \"{name}\" in {place}"),
+                    ),
+                    _ => SqlError::new(code::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
+                };
                 let value = self.system_column(item, name).ok_or_else(absent)?;
                 self.use_system_column(item, name).map(|()| Some(value))?
             }

@@ -438,11 +438,16 @@ pub(crate) fn check_constraint_name(table: &TableDescriptor, name: &str) -> Resu
 /// 42701 for the name of one of PostgreSQL's system columns.
 pub(crate) fn name_of_column(name: &ast::Ident) -> Result<String, SqlError> {
     let name = normalize(name);
-    if matches!(&*name, "tableoid" | "xmin" | "cmin" | "xmax" | "cmax" | "ctid") {
+    if is_system_column(&name) {
         let message = format!("column name \"{name}\" conflicts with a system column name");
         return Err(SqlError::new(code::DUPLICATE_COLUMN, message));
     }
     Ok(name)
+}
+
+/// Whether every table of PostgreSQL has a column of this name.
+pub(crate) fn is_system_column(name: &str) -> bool {
+    matches!(name, "tableoid" | "xmin" | "cmin" | "xmax" | "cmax" | "ctid")
 }
 
 /// Refuses a name that a column of the table has.

@@ -17,7 +17,7 @@ use sqlparser::ast::{self, Ident};
 
 use crate::context::Ddl;
 use crate::indexes::index_definition::deferrability;
-use crate::tables::build::constraint_name;
+use crate::tables::build::{constraint_name, is_system_column};
 
 /// Older nodes would look up the values without converting them.
 const CONVERTING_KEYS: Feature = Feature::catalog_v5("a foreign key between columns of different types");
@@ -191,8 +191,12 @@ pub fn is_key_of(index: &IndexDescriptor, ids: &[u32]) -> bool {
 
 fn column_ids(table: &Table, names: &[Ident]) -> Result<Vec<u32>, SqlError> {
     let id = |name: String| {
-        let message = format!("column \"{name}\" referenced in foreign key constraint does not exist");
         let column = table.column(&name).filter(|column| column.is_nameable());
+        if column.is_none() && is_system_column(&name) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "system columns cannot be used in foreign keys"));
+        }
+
+        let message = format!("column \"{name}\" referenced in foreign key constraint does not exist");
         column.map(|column| column.id).ok_or_else(|| SqlError::new(code::UNDEFINED_COLUMN, message))
     };
     names.iter().map(normalize).map(id).collect()
