@@ -125,7 +125,9 @@ impl<'a> Ddl<'a> {
         if trees.any(|tree| {
             tree.nodes.iter().any(|node| is_new_call(tree, node))
                 || tree.ranges.iter().any(is_new_view)
-                || tree.targets_needing_tables().any(|id| self.catalog().table(id).is_some_and(|table| table.is_plain_view()))
+                || tree
+                    .targets_needing_tables()
+                    .any(|id| self.catalog().table(id).is_some_and(|table| table.is_plain_view()))
                 || tree.has_forms_of_version_6(|constant, ty| catalog.is_newer_constant(constant, ty))
         }) {
             Err(gated)
