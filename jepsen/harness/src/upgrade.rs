@@ -33,6 +33,8 @@ const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
 
 const GATED_BY_6: &[&str] = &[
     "SELECT pg_current_snapshot()",
+    "CREATE SEQUENCE viewed; CREATE VIEW of_sequence AS SELECT last_value FROM viewed",
+    "CREATE VIEW distinct_sets AS SELECT 1 AS one GROUP BY DISTINCT (), ()",
     "ALTER ROLE root SET role_limit.weight = 100",
     "CREATE EXTERNAL CONNECTION gated AS 'nodelocal://1/gated'",
     "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",

@@ -122,6 +122,7 @@ impl<'a> ExprBuilder<'a> {
             if !within_group.is_empty() {
                 direct = std::mem::replace(&mut args, within_group);
             }
+            self.apply_implicit_casts(&mut args, |types| AggregateFunction::resolve(name, types).is_ok())?;
             let function = AggregateFunction::resolve(name, &types_of(&args))?;
             let written = if keys.is_empty() { Vec::new() } else { args.clone() };
             ChosenAggregate { function, user: None, args, written }

@@ -31,7 +31,7 @@ impl ExprBuilder<'_> {
     }
 
     /// Applies the operator of this symbol.
-    pub fn operator(&mut self, symbol: &str, left: Expr, right: Expr) -> Result<Expr> {
+    pub fn operator(&mut self, symbol: &str, mut left: Expr, mut right: Expr) -> Result<Expr> {
         use sql_types::BinaryOperator::{Add, Divide, Modulo, Multiply, Power, Subtract};
 
         if let Some(by) = Comparison::by_symbol(symbol) {
@@ -45,6 +45,9 @@ impl ExprBuilder<'_> {
         self.require_execute(symbol, [&left, &right])?;
 
         let arithmetic = [Add, Subtract, Multiply, Divide, Modulo, Power].into_iter().find(|op| op.symbol() == symbol);
+        if let Some(op) = arithmetic {
+            self.cast_for_arithmetic(op, [&mut left, &mut right])?;
+        }
         if let Some(op) = arithmetic
             && let [of_left, of_right] = arithmetic_types(op, left.ty.base, right.ty.base)?
             && let Some(ty) = result_type(op, of_left, of_right)
@@ -55,6 +58,24 @@ impl ExprBuilder<'_> {
         let negated = matches!(symbol, "!~" | "!~*" | "!~~" | "!~~*");
         let call = self.call(&symbol[usize::from(negated)..], vec![left, right])?;
         self.not_if(negated, call)
+    }
+
+    /// Applies the user-defined implicit casts that arithmetic needs, unless the registry has an operator for the operands.
+    fn cast_for_arithmetic(&mut self, op: BinaryOperator, operands: [&mut Expr; 2]) -> Result<()> {
+        let is_arithmetic = |types: &[Type]| {
+            let chosen = arithmetic_types(op, types[0].base, types[1].base);
+            chosen.is_ok_and(|[left, right]| result_type(op, left, right).is_some())
+        };
+        let given = [operands[0].ty.clone(), operands[1].ty.clone()];
+        if is_arithmetic(&given) {
+            return Ok(());
+        }
+
+        let is_registered = |types: &[Type]| sql_functions::resolve(op.symbol(), types).is_ok();
+        if is_registered(&given) || !self.implicit_cast_types(given.iter(), is_registered)?.is_empty() {
+            return Ok(());
+        }
+        self.apply_implicit_casts(operands, is_arithmetic)
     }
 
     /// A similarity operator of strings, which needs `pg_trgm`.
