@@ -70,8 +70,7 @@ impl Binder<'_> {
             NodeKind::Column(column) => self.range_column(tree, *column).cloned(),
             // The alias after USING has only the merged columns.
             NodeKind::WholeRow(range) if let RangeKind::Join(join) = &tree[*range].kind => {
-                let row = |item: &Item| self.if_present(item, Output::row(item.columns[..join.using.len()].to_vec()));
-                self.range_item(tree, *range).map(row)
+                self.range_item(tree, *range).map(|item| Output::row(item.columns[..join.using.len()].to_vec()))
             }
             NodeKind::WholeRow(range) => self.range_item(tree, *range).map(|item| self.whole_row(item)),
             NodeKind::SystemColumn(range, name) if name == "xmax" => {

@@ -23,7 +23,7 @@ use crate::{domains, local, user_casts};
 #[inline]
 fn may_call_routines(context: &Context, from: &Type, to: &Type) -> bool {
     to.domain.is_some()
-        || (from.base == PgType::Record && to.base != from.base)
+        || (from.base == PgType::Record && (to.base != from.base || to.fields.is_some()))
         || user_casts::calls_function(context, from.base, to.base)
 }
 
@@ -163,7 +163,8 @@ impl<H: Host> Interpreter<'_, H> {
         (mut value, ty): (Datum, Type),
         to: &Type,
     ) -> Result<(Datum, Type), SqlError> {
-        if (ty.base == to.base && to.domain.is_none()) || !may_call_routines(&self.context(), &ty, to) {
+        let is_same = ty.base == to.base && to.domain.is_none() && to.base != PgType::Record;
+        if is_same || !may_call_routines(&self.context(), &ty, to) {
             return Ok((value, ty));
         }
 
