@@ -21,8 +21,9 @@ pub struct PartitionKey {
     /// The order of each column's strings. Empty if all compare by bytes.
     #[serde(rename = "collations", default, skip_serializing_if = "Vec::is_empty")]
     pub collations: Vec<KeyCollation>,
-    /// The OID of each column's user-defined hash operator class, or 0. Empty if none has one. Such a column is virtual,
-    /// and computes the class's hash of one stored column. Needs cluster version 6.
+    /// The OID of each column's user-defined operator class, or 0. Empty if none has one. In a hash key, such a column is
+    /// virtual, and computes the class's hash of one stored column. Other classes have the default order. Needs cluster
+    /// version 6.
     #[serde(rename = "classes", default, skip_serializing_if = "Vec::is_empty")]
     pub classes: Vec<u32>,
 }
@@ -131,9 +132,11 @@ impl TableDescriptor {
 
     /// The same as they were declared, each with the OID of its user-defined operator class.
     pub fn declared_partition_columns(&self) -> impl Iterator<Item = (&ColumnDescriptor, Option<u32>)> {
-        self.partition_columns().enumerate().map(|(at, column)| {
+        let is_hash = self.partition_key.as_ref().is_some_and(|key| key.strategy == PartitionStrategy::Hash);
+        self.partition_columns().enumerate().map(move |(at, column)| {
             let class = self.partition_key.as_ref().and_then(|key| key.classes.get(at).copied()).filter(|id| *id != 0);
-            let hashed = class.and(column.generated.as_ref()).and_then(|hash| hash.own_columns().first().copied());
+            let hash = column.generated.as_ref().filter(|_| is_hash && class.is_some());
+            let hashed = hash.and_then(|hash| hash.own_columns().first().copied());
             (hashed.and_then(|id| self.column_by_id(id)).unwrap_or(column), class)
         })
     }

@@ -17,9 +17,9 @@ pub(crate) fn key(context: &Context, table: &Table) -> Option<String> {
         let class = class.and_then(|id| context.catalog.get::<OperatorGroup>(id));
         match class {
             Some(class) if context.is_operator_group_visible(class) => {
-                format!("{key} {}", quote_identifier(&class.name))
+                format!("{key}{collate} {}", quote_identifier(&class.name))
             }
-            Some(class) => format!("{key} {}", context.name_in_schema(class.schema_id, &class.name)),
+            Some(class) => format!("{key}{collate} {}", context.name_in_schema(class.schema_id, &class.name)),
             None => key + &collate,
         }
     });

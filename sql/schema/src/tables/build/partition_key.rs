@@ -4,9 +4,10 @@ use sql_bind::{Binder, Site, name_parts, normalize};
 use sql_catalog::definition::{NodeKind, StoredDefinition};
 use sql_catalog::hash::{PARTITION_SEED, is_hashable, is_hashable_in_version_5};
 use sql_catalog::partition_map::key_orders;
-use sql_catalog::pg_catalog::{FunctionEntry, OperatorClass, input_type};
+use sql_catalog::pg_catalog::{FunctionEntry, OperatorClass, input_type, operators};
 use sql_catalog::{
-    ColumnDescriptor, IndexMethod, OperatorGroup, PG_CATALOG_OID, PartitionKey, PartitionStrategy, TextRules,
+    ColumnDescriptor, IndexMethod, MemberSlot, OperatorGroup, PG_CATALOG_OID, PartitionKey, PartitionStrategy,
+    TextRules,
 };
 use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
@@ -45,8 +46,8 @@ impl TableBuilder<'_> {
         let mut classes = Vec::new();
         for key in &clause.keys {
             let mut id = self.partition_column(&key.column.expr, columns.len() + 1)?;
-            let own_class = self.user_defined_class(key.operator_class.as_ref(), strategy)?;
-            if let Some(class) = &own_class {
+            let own_class = self.user_defined_class(key.operator_class.as_ref(), strategy, id)?;
+            if let Some(class) = own_class.as_ref().filter(|_| strategy == PartitionStrategy::Hash) {
                 id = self.add_hash_column(id, class)?;
             }
 
@@ -83,18 +84,33 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
-    /// The class that a key names, if a user has defined it.
+    /// The class that a key names for a column, if a user has defined it.
     fn user_defined_class(
         &self,
         name: Option<&ObjectName>,
         strategy: PartitionStrategy,
+        column_id: u32,
     ) -> Result<Option<OperatorGroup>, SqlError> {
         let Some(name) = name else { return Ok(None) };
-        match self.context.find_operator_group(true, &name_parts(name)?, method_of(strategy)) {
-            Ok(class) if strategy == PartitionStrategy::Hash => Ok(Some(class.clone())),
-            Ok(_) => Err(SqlError::unsupported(format!("{} partitioning by operator class {name}", strategy.name()))),
-            Err(_) => Ok(None),
+        let group = self.context.find_operator_group(true, &name_parts(name)?, method_of(strategy)).ok();
+        let Some((group, class)) = group.and_then(|group| Some((group, group.class?))) else { return Ok(None) };
+
+        let column = self.table.column_by_id(column_id).expect("the column was just found or added");
+        if ![column.full_type().declared().oid(), column.ty.oid(), input_type(column.ty)].contains(&class.input.oid()) {
+            let message = format!("operator class \"{}\" does not accept data type {}", group.name, column.ty);
+            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
         }
+
+        // The comparison function of a class must agree with its operators.
+        let is_built_in = |(number, symbol): (u16, &str)| {
+            let slot = MemberSlot { is_operator: true, number, left: class.input, right: class.input };
+            let member = self.context.family_member(class.family, slot);
+            member.is_some_and(|member| operators().iter().any(|own| own.id == member.object && own.symbol == symbol))
+        };
+        if strategy != PartitionStrategy::Hash && ![(1, "<"), (3, "=")].into_iter().all(is_built_in) {
+            return Err(SqlError::unsupported(format!("partitioning by the order of operator class {name}")));
+        }
+        Ok(Some(group.clone()))
     }
 
     /// Adds a virtual column that hashes a stored one with the function of a class. Returns its ID.
@@ -104,10 +120,6 @@ impl TableBuilder<'_> {
         let Some((column, class)) = stored.zip(group.class) else {
             return Err(SqlError::unsupported("a user-defined operator class for an expression in a partition key"));
         };
-        if ![column.full_type().declared().oid(), column.ty.oid(), input_type(column.ty)].contains(&class.input.oid()) {
-            let message = format!("operator class \"{name}\" does not accept data type {}", column.ty);
-            return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
-        }
 
         let member = context.family_member(class.family, class.hash_function());
         let function = member.and_then(|member| FunctionEntry::by_oid(&context.catalog, member.object));
