@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
 use sql_catalog::{Command, Table};
-use sql_context::{RunAs, Users};
+use sql_context::{RunAs, User, Users};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
@@ -64,6 +64,8 @@ pub struct TriggerCall {
     pub new: Datum,
     /// The rows of its transition tables, if it declares any.
     pub transition: Option<Arc<TransitionRows>>,
+    /// The role that it runs as. `None` is the current user when it fires.
+    pub role: Option<User>,
 }
 
 /// Where the values go, each as a row of one column.
@@ -132,7 +134,12 @@ impl Routines {
 
     /// The values of a routine: one, unless it returns a set.
     pub(crate) async fn invoke(&self, invocation: Invocation, users: &Users) -> Result<KeptRows, SqlError> {
-        let run_as = RunAs::required_by(users);
+        let run_as = match &invocation {
+            Invocation::Trigger(TriggerCall { role: Some(role), .. }) => {
+                Some(RunAs { role: Some(role.clone()), settings: &[], restriction: users.innermost_restriction })
+            }
+            _ => RunAs::required_by(users),
+        };
         if let Invocation::Routine(call, args) = &invocation
             && !call.is_for_index
         {

@@ -2,7 +2,8 @@
 //! whose new key is another's old one is not moved twice.
 //!
 //! An action runs as the owner of the table that it changes, and so do that table's defaults, checks and BEFORE
-//! triggers. Its AFTER triggers join the statement's queue and run as the statement's user, as in PostgreSQL 15.
+//! triggers. Its AFTER triggers join the statement's queue. They run as the statement's user under
+//! `postgresql_version` 15, and as that owner under 18.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sql_bind::dml::BoundTriggers;
 use sql_catalog::{BuiltInTrigger, Command, RoutineType, Table};
+use sql_context::PostgresVersion;
 use sql_error::SqlError;
 use sql_functions::FunctionContext;
 use sql_plan::physical::{Projection, TriggersPlan};
@@ -204,6 +205,9 @@ impl Triggers {
         }
         let fields = running.catalog.type_of(RoutineType::Row(table.id))?.fields.unwrap_or_default();
         let record = |row: Option<&[Datum]>| row.map_or(Ok(Datum::Null), |row| self.record(fields.clone(), row));
+        // Since PostgreSQL 18, an AFTER trigger runs as the role that queued it.
+        let keeps_role =
+            !table.triggers[*place].is_before && running.view.settings.postgres_version() >= PostgresVersion::V18;
         Ok(Some(TriggerCall {
             table: table.clone(),
             place: *place,
@@ -212,6 +216,7 @@ impl Triggers {
             old: record(old)?,
             new: record(new)?,
             transition: None,
+            role: keeps_role.then(|| running.view.user().clone()),
         }))
     }
 
@@ -232,9 +237,12 @@ fn with_transition(call: TriggerCall, pending: &mut Pending) -> TriggerCall {
 }
 
 /// Has the session execute a trigger's function, and returns its result.
-pub(super) async fn fire(running: &Running, call: TriggerCall) -> Result<Option<Datum>, SqlError> {
+pub(super) async fn fire(running: &Running, mut call: TriggerCall) -> Result<Option<Datum>, SqlError> {
     if let Some(function) = BuiltInTrigger::of_oid(call.table.triggers[call.place].function) {
         return Err(built_in_trigger::wrong_event(function));
     }
+
+    // Without a change of role, the function may still use SET ROLE.
+    call.role.take_if(|role| role.id == running.view.user().id);
     Ok(running.invoke(Invocation::Trigger(call)).await?.into_parts().0.into_iter().flatten().next())
 }
