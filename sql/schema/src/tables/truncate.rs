@@ -105,7 +105,7 @@ async fn fire_for_truncation(ddl: &mut Ddl<'_>, tables: &[u32], is_before: bool)
 fn add_referencing(ddl: &mut Ddl<'_>, tables: &mut Vec<u32>, cascade: bool) -> Result<(), SqlError> {
     let (catalog, mut at) = (ddl.context().catalog, 0);
     while let Some(table) = tables.get(at).and_then(|id| catalog.table(*id)) {
-        for (other, _) in catalog.references_to(table.id).filter(|(_, key)| !key.not_enforced) {
+        for (other, _) in catalog.references_to(table.id).filter(|(_, key)| cascade || !key.not_enforced) {
             match tables.contains(&other.id) {
                 true => continue,
                 false if cascade => ddl.notice(format!("truncate cascades to table \"{}\"", other.name)),
