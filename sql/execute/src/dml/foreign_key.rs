@@ -351,7 +351,7 @@ impl<'c> KeyEvents<'c> {
     /// Notes the keys that a row has come to refer to.
     pub fn note_references(&self, old: Option<&[Datum]>, new: &[Datum], pending: &mut Pending) -> Result<(), SqlError> {
         for key in &self.outgoing {
-            if old.is_none_or(|old| key.changes_reference(old, new))
+            if old.is_none_or(|old| key.changes_reference(old, new) && !key.narrows_period(old, new))
                 && let Some(values) = key.key_of(self.running, new)?
             {
                 refuse_restricted_deferral(self.running, key.descriptor)?;

@@ -16,7 +16,7 @@ use futures::future::try_join_all;
 use sql_catalog::{KeySide, Table};
 use sql_context::Row;
 use sql_error::SqlError;
-use sql_types::range::{difference, overlaps, union};
+use sql_types::range::{contains, difference, overlaps, union};
 use sql_types::{Datum, Span};
 use txn::{GetOptions, ReadKind};
 
@@ -25,6 +25,7 @@ use crate::Running;
 use crate::deferred::Check;
 use crate::dml::exclusion::search_conflicts;
 use crate::dml::search::{SEARCHES_AT_ONCE, values_at};
+use crate::row_lock::are_identical;
 
 impl ForeignKey<'_> {
     /// The position of the first of these keys with a gap that a child overlaps.
@@ -55,6 +56,15 @@ impl ForeignKey<'_> {
             gaps.extend(try_join_all(searches).await?);
         }
         Ok(gaps)
+    }
+
+    /// Whether an update of a child only narrows its period, which needs no check. No parent covers an empty period.
+    pub(super) fn narrows_period(&self, old: &[Datum], new: &[Datum]) -> bool {
+        self.positions.split_last().filter(|_| self.descriptor.has_period).is_some_and(|(period, others)| {
+            others.iter().all(|at| are_identical(&old[*at], &new[*at]))
+                && !new[*period].spans().is_empty()
+                && contains(old[*period].spans(), new[*period].spans())
+        })
     }
 
     /// The one of these keys that a referencing row refers to. With PERIOD, that is any that it overlaps.
