@@ -99,7 +99,8 @@ fn domain_constraint_name(ty: &TypeDescriptor, id: u32) -> Option<String> {
 }
 
 /// The objects that a descriptor holds, itself first.
-pub fn objects_of(catalog: &Catalog, id: u32) -> Vec<ObjectAddress> {
+pub fn objects_of(context: &Context, id: u32) -> Vec<ObjectAddress> {
+    let catalog = &context.catalog;
     let mut parts = vec![Part::Whole];
     if let Some(table) = catalog.table(id) {
         parts.extend([Part::RowType, Part::ArrayType]);
@@ -107,6 +108,7 @@ pub fn objects_of(catalog: &Catalog, id: u32) -> Vec<ObjectAddress> {
         parts.extend(shown_columns(table).map(|column| Part::Column(column.id)));
         parts.extend(shown_columns(table).filter(|own| has_default(own)).map(|column| Part::Default(column.id)));
         parts.extend(table.constraints().map(|(id, ..)| Part::Constraint(id)));
+        parts.extend(table.listed_not_nulls(context.version()).iter().map(|own| Part::Constraint(own.id)));
         parts.extend(shown_indexes(table).map(|index| Part::Index(index.id)));
         parts.extend(table.triggers.iter().map(|trigger| Part::Trigger(trigger.id)));
         parts.extend(table.row_security.policies.iter().map(|policy| Part::Policy(policy.id)));

@@ -76,6 +76,8 @@ pub(crate) struct EventRecord {
     pub drop_targets: BTreeSet<ObjectAddress>,
     /// The objects that only CASCADE has dropped.
     pub cascaded: BTreeSet<ObjectAddress>,
+    /// The defaults and NOT NULL constraints that it has dropped. A replacement has the same address.
+    pub replaceable: BTreeSet<ObjectAddress>,
     /// The catalog as it will be after the statement's job.
     pub planned: Option<Arc<Catalog>>,
 }

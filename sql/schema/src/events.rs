@@ -18,10 +18,11 @@ use std::sync::Arc;
 
 use sql_catalog::dependency::ObjectAddress;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{Catalog, DdlEvent, EventTriggerDescriptor};
+use sql_catalog::{DdlEvent, EventTriggerDescriptor};
 use sql_context::{PostgresVersion, TriggerEvent};
 use sql_error::SqlError;
 use sql_parser::Statement;
+use sql_pg_catalog::objects_of;
 use sql_types::Datum;
 
 use crate::context::{CommandTag, Ddl};
@@ -59,7 +60,10 @@ pub async fn execute(ddl: &mut Ddl<'_>, statement: &Statement, params: &Arc<[Dat
     let after = Context { catalog: ddl.record.planned.take().unwrap_or_else(|| ddl.catalog()), ..ddl.context() };
     let changed = before.catalog.changed_objects(&after.catalog);
     let commands = commands::rows(statement, &tag, &ddl.record, (&before, &after), &changed);
-    let dropped = dropped::rows(&ddl.record, &before, &missing_from(&after.catalog, &before.catalog, &changed));
+    let mut gone = missing_from(&after, &before, &changed);
+    let exists = |context: &Context, object: &ObjectAddress| objects_of(context, object.descriptor).contains(object);
+    gone.extend(ddl.record.replaceable.iter().filter(|object| exists(&before, object) && exists(&after, object)));
+    let dropped = dropped::rows(&ddl.record, &before, &gone);
     let end = TriggerEvent { tag, commands, dropped, ..TriggerEvent::default() };
 
     if ddl.host.continues_after_commit()
@@ -80,11 +84,11 @@ async fn fire_end(ddl: &mut Ddl<'_>, end: TriggerEvent) -> Result<(), SqlError> 
 }
 
 /// The objects of these descriptors that `has` has and `lacks` lacks.
-fn missing_from(lacks: &Catalog, has: &Catalog, descriptors: &BTreeSet<u32>) -> Vec<ObjectAddress> {
+fn missing_from(lacks: &Context, has: &Context, descriptors: &BTreeSet<u32>) -> Vec<ObjectAddress> {
     let mut missing = Vec::new();
     for id in descriptors {
-        let kept = BTreeSet::from_iter(sql_pg_catalog::objects_of(lacks, *id));
-        missing.extend(sql_pg_catalog::objects_of(has, *id).into_iter().filter(|object| !kept.contains(object)));
+        let kept = BTreeSet::from_iter(objects_of(lacks, *id));
+        missing.extend(objects_of(has, *id).into_iter().filter(|object| !kept.contains(object)));
     }
     missing
 }

@@ -39,7 +39,7 @@ pub(super) fn rows(
         return vec![row];
     }
 
-    let mut created = missing_from(&before.catalog, &after.catalog, changed);
+    let mut created = missing_from(before, after, changed);
     created.sort_by_cached_key(|object| record.written.iter().position(|id| *id == object.descriptor));
     let commands = if tag == "REINDEX" {
         rebuilt_indexes(&before.catalog, &after.catalog, changed)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use sql_catalog::NotNullConstraint;
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::row_builder::{optional, text};
@@ -21,6 +22,12 @@ pub(super) fn rows(record: &EventRecord, before: &Context, gone: &[ObjectAddress
             normal.extend((edge.kind == DependencyKind::Normal).then_some(edge.dependent));
         }
     }
+
+    // The graph has no edges from NOT NULL constraints to their columns.
+    dependent.extend(gone.iter().filter_map(|object| {
+        let Part::Column(column) = object.part else { return None };
+        Some(ObjectAddress::new(object.descriptor, Part::Constraint(NotNullConstraint::oid(object.descriptor, column))))
+    }));
 
     let mut rows = Vec::new();
     for object in gone {

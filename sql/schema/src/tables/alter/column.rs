@@ -6,6 +6,7 @@ use kv_types::version::Feature;
 use sql_bind::dml::{default_of, find_column};
 use sql_bind::normalize;
 use sql_bind::tree::{EvalContext, Traits};
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{ColumnDescriptor, Descriptor, Table};
 use sql_error::{SqlError, code};
@@ -144,6 +145,7 @@ pub(super) async fn set_expression(
     builder.set_expression(position, expr)?;
     builder.verify()?;
     let changed = ddl.put_table(builder.table).await?;
+    ddl.record.replaceable.insert(ObjectAddress::new(table.id, Part::Default(column.id)));
 
     if !column.is_computed_on_read {
         mapping.conversions.retain(|conversion| conversion.column_id != column.id);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use sql_bind::dml::find_column;
 use sql_bind::normalize;
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::{Catalog, ColumnDescriptor, NotNullConstraint, Table, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_parser::ddl;
@@ -148,6 +149,7 @@ async fn remove(
         let Some(own) = owner.column(&column.name) else { continue };
         check_droppable(&owner, own)?;
         ddl.put_table(with_column(&owner, own.id, ColumnDescriptor::drop_not_null)).await?;
+        ddl.record.replaceable.insert(ObjectAddress::new(id, Part::Constraint(NotNullConstraint::oid(id, own.id))));
     }
     ddl.locked_table(table.id).await
 }
