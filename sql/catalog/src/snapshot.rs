@@ -357,7 +357,7 @@ impl Catalog {
 
         if !matches!(descriptor, Descriptor::Table(_)) {
             self.sizes.insert_descriptor(&descriptor);
-            self.graph.insert(descriptor.id(), descriptor.edges());
+            self.graph.insert(descriptor.id(), descriptor.edges().into());
             self.index_legacy_text(descriptor.id(), descriptor.stored_definitions());
         }
         match descriptor {
@@ -406,7 +406,7 @@ impl Catalog {
         self.inheritance.extend(table.parents.iter().map(|parent| (*parent, table.id)));
         let size = table.size.get_or_init(|| self.sizes.measure(table.owner, table.schema_id, table.descriptor()));
         self.sizes.insert(table.id, size.clone());
-        self.graph.insert(table.id, table_edges(&table));
+        self.graph.insert(table.id, table.edges.get_or_init(|| table_edges(&table).into()).clone());
         self.insert_row_type(table.row_type());
         self.index_legacy_text(table.id, table.stored_definitions());
         self.function_indexed.extend(table.function_index_columns().next().map(|_| table.id));

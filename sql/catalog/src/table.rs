@@ -25,6 +25,8 @@ pub struct Table {
     pub regions: Vec<RowRegion>,
     /// Set when it first enters a catalog. Plans can keep a table longer than its catalog.
     pub(crate) size: OnceLock<Arc<crate::sizes::Size>>,
+    /// Its dependencies, set at the same time.
+    pub(crate) edges: OnceLock<Arc<[crate::dependency::Edge]>>,
 }
 
 /// A region of a REGIONAL BY ROW table.
@@ -89,7 +91,8 @@ impl Table {
         .with_types(settings.user_types)
         .only(|position| !descriptor.columns[position].is_virtual());
         let regions = descriptor.row_regions().into_iter().map(RowRegion::new).collect();
-        Table { descriptor, regions, codec, absent, primary_positions, visible_positions, size: OnceLock::new() }
+        let (size, edges) = Default::default();
+        Table { descriptor, regions, codec, absent, primary_positions, visible_positions, size, edges }
     }
 
     /// The descriptor.

@@ -135,7 +135,7 @@ impl CatalogWriter {
         }
 
         let is_temporary = catalog.is_temporary(new.as_ref().and_then(Descriptor::schema_id).unwrap_or(id));
-        if is_temporary && self.catalog.descriptor(id).is_none() && self.manager.has_object_locks() {
+        if is_temporary && self.catalog.header(id).is_none() && self.manager.has_object_locks() {
             catalog.private.insert(id);
         }
         let stays_private = match new {
@@ -214,7 +214,7 @@ impl CatalogWriter {
 
     /// The committed tables to which writing this object would add references.
     pub fn referenced_tables(&self, new: &Descriptor) -> Vec<u32> {
-        let referenced = claims::added_references(&self.catalog, new.clone());
+        let referenced = claims::added_uses(&self.catalog, new);
         referenced.into_iter().filter(|id| self.base.table(*id).is_some()).collect()
     }
 
@@ -376,7 +376,7 @@ impl CatalogWriter {
         let is_awaited =
             update.objects.iter().any(|(id, new)| !new.iter().all(is_found_by_name) || newest.header(*id).is_some());
 
-        let news = manager.commit_version(transaction, &newest, update).await?;
+        let news = manager.commit_version(transaction, (&newest, &self.catalog), update).await?;
         locks.forget();
         Ok(Committed { manager, news: Some(news), is_awaited })
     }

@@ -15,8 +15,14 @@ use super::range::{Range, RangeKind};
 const FORMAT: u32 = 1;
 
 /// An immutable [`Tree`] that is cheap to clone.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Definition(Arc<Tree>);
+
+impl PartialEq for Definition {
+    fn eq(&self, other: &Definition) -> bool {
+        Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+    }
+}
 
 /// A resolved expression or query. It can be indexed by each kind of ID.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! The edges of a catalog, indexed in both directions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -17,15 +18,15 @@ pub(crate) struct Graph {
 
 impl Graph {
     /// Adds a descriptor's edges. REQUIRES: its previous edges were removed.
-    pub fn insert(&mut self, id: u32, edges: Vec<Edge>) {
-        self.incoming.extend(edges.iter().map(|edge| (edge.referenced.descriptor, id)));
-        self.outgoing.insert(id, edges.into());
+    pub fn insert(&mut self, id: u32, edges: Arc<[Edge]>) {
+        self.incoming.extend(referenced(&edges).into_iter().map(|referenced| (referenced, id)));
+        self.outgoing.insert(id, edges);
     }
 
     /// Removes a descriptor's edges. Edges that point to it stay.
     pub fn remove(&mut self, id: u32) {
-        for edge in self.outgoing.remove(&id).iter().flat_map(|edges| edges.iter()) {
-            self.incoming.remove(&(edge.referenced.descriptor, id));
+        for referenced in self.outgoing.remove(&id).iter().flat_map(|edges| referenced(edges)) {
+            self.incoming.remove(&(referenced, id));
         }
     }
 
@@ -40,4 +41,9 @@ impl Graph {
         let edges = referrers.flat_map(|(_, referrer)| self.edges_from(*referrer));
         edges.copied().filter(move |edge| edge.referenced.descriptor == id)
     }
+}
+
+/// Most edges of a table end in the table itself.
+fn referenced(edges: &[Edge]) -> BTreeSet<u32> {
+    edges.iter().map(|edge| edge.referenced.descriptor).collect()
 }

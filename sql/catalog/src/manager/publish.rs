@@ -27,7 +27,7 @@ use crate::lease::Lease;
 use crate::locks::LockReport;
 use crate::mutation::{self, Mutant};
 use crate::peer_message::{CatalogUpdate, SessionReport, SyncRequest, Synced};
-use crate::{Catalog, keys, prepared, store};
+use crate::{Catalog, Descriptor, keys, prepared, store};
 
 /// Nodes read a larger update from the store.
 const SENT_OBJECTS_MAX: usize = 32;
@@ -130,10 +130,11 @@ impl CatalogManager {
     }
 
     /// Commits an update of `newest`, the result of [`CatalogManager::lock_version`]. Returns the news for other nodes.
+    /// `own` is the catalog as the transaction sees it.
     pub(crate) async fn commit_version(
         &self,
         transaction: &Transaction,
-        newest: &Catalog,
+        (newest, own): (&Catalog, &Catalog),
         mut update: CatalogUpdate,
     ) -> Result<SyncRequest, SqlError> {
         store::write_update(transaction, newest, &update).await?;
@@ -145,14 +146,15 @@ impl CatalogManager {
             committed => committed?.commit_timestamp,
         };
         update.committed_at = (committed_at.wall_ns, committed_at.logical);
-        self.apply(newest, &update);
+        self.apply(newest, &update, own);
 
         let update =
             Some(update).filter(|update| update.objects.len() <= SENT_OBJECTS_MAX && Shortcut::CatalogPush.is_taken());
         Ok(SyncRequest { version: newest.version + 1, update, ..SyncRequest::default() })
     }
 
-    fn apply(&self, previous: &Catalog, update: &CatalogUpdate) {
+    /// Installs the version after `previous`. It shares the tables that `own` has already in their new form.
+    fn apply(&self, previous: &Catalog, update: &CatalogUpdate, own: &Catalog) {
         // A transaction that begins with this catalog must get a snapshot above it.
         let committed_at = Timestamp::new(update.committed_at.0, update.committed_at.1);
         if !self.database.now().is_ok_and(|now| committed_at <= now) {
@@ -162,7 +164,17 @@ impl CatalogManager {
         let mut catalog = previous.clone();
         catalog.version += 1;
         catalog.explicit_locks.clone_from(&update.locks);
-        store::replace_objects(&mut catalog, update.objects.clone());
+
+        // All are removed first, because one may have taken the name of another.
+        update.objects.iter().for_each(|(id, _)| catalog.remove(*id));
+        for new in update.objects.iter().filter_map(|(_, new)| new.as_ref()) {
+            match (new, own.table(new.id())) {
+                (Descriptor::Table(new), Some(table)) if **new == *table.descriptor() => {
+                    catalog.insert_table(table.clone());
+                }
+                _ => catalog.insert(new.clone()),
+            }
+        }
         self.install(Arc::new(catalog), committed_at);
     }
 
@@ -170,7 +182,7 @@ impl CatalogManager {
     pub async fn sync(&self, request: &SyncRequest, except: Option<PinId>) -> Option<Synced> {
         let known = self.current();
         if let Some(update) = request.update.as_ref().filter(|_| known.version + 1 == request.version) {
-            self.apply(&known, update);
+            self.apply(&known, update, &known);
         }
         if self.version() < request.version && self.reload().await.ok()? < request.version {
             return None;

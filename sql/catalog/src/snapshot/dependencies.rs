@@ -8,6 +8,11 @@ use crate::dependency::{DependencyKind, Edge, ObjectAddress, Part};
 use crate::operator_class::OperatorClass;
 
 impl Catalog {
+    /// The edges that start in a descriptor.
+    pub(crate) fn edges_from(&self, id: u32) -> &[crate::dependency::Edge] {
+        self.graph.edges_from(id)
+    }
+
     /// The dependencies on a descriptor and on its parts.
     pub fn edges_to(&self, id: u32) -> Vec<Edge> {
         let mut edges: Vec<Edge> = self.graph.edges_to(id).map(|edge| self.completed(edge)).collect();

@@ -17,7 +17,7 @@ use txn::LockStrength;
 
 use super::entries::{Split, has_entries};
 use super::merge::{is_same_definition, only_adds_indexes};
-use crate::dependency::{ObjectAddress, Part};
+use crate::dependency::{Edge, ObjectAddress, Part};
 use crate::mutation::{self, Mutant};
 use crate::{CastDescriptor, Catalog, Descriptor, Parent, RelationRef, TableDescriptor, keys};
 
@@ -52,7 +52,7 @@ impl Claims {
             claims.add(Resource::Object(schema.database_id), LockStrength::Share);
         }
 
-        for referenced in changed.descriptor(id).into_iter().flat_map(|new| added_references(base, new)) {
+        for referenced in added_references(base, changed, id) {
             let referenced = changed.provider(id, referenced);
             // Nobody else sees the objects that the transaction has created.
             if base.header(referenced).is_some() {
@@ -166,18 +166,20 @@ fn strength_of_change(base: &Catalog, changed: &Catalog, id: u32) -> Option<Lock
         return Some(LockStrength::KeyShare);
     }
 
-    Some(match (base.descriptor(id)?, changed.descriptor(id)) {
-        (Descriptor::Table(old), Some(Descriptor::Table(new)))
-            if only_adds_indexes(&old, &new) && base.has_same_children(changed, id) =>
-        {
-            LockStrength::Share
+    let is_compatible = match base.table(id).zip(changed.table(id)) {
+        Some((old, new)) if only_adds_indexes(old, new) && base.has_same_children(changed, id) => {
+            return Some(LockStrength::Share);
         }
-        (old, Some(new)) if keeps_references(&old, &new) => LockStrength::NoKeyUpdate,
-        _ => LockStrength::Exclusive,
-    })
+        Some((old, new)) => old.name == new.name && old.schema_id == new.schema_id && keeps_columns_and_keys(old, new),
+        None => {
+            let old = base.descriptor(id)?;
+            changed.descriptor(id).is_some_and(|new| keeps_references(&old, &new))
+        }
+    };
+    Some(if is_compatible { LockStrength::NoKeyUpdate } else { LockStrength::Exclusive })
 }
 
-/// Whether a definition that was bound to `old` is valid for `new`. Names count because nodes store definitions as text
+/// Whether a definition that was bound to `old`, which is no table, is valid for `new`. Names count because nodes store definitions as text
 /// until they learn of cluster version 5.
 fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
     // Definitions do not name roles.
@@ -185,7 +187,6 @@ fn keeps_references(old: &Descriptor, new: &Descriptor) -> bool {
     has_same_name
         && old.schema_id() == new.schema_id()
         && match (old, new) {
-            (Descriptor::Table(old), Descriptor::Table(new)) => keeps_columns_and_keys(old, new),
             (Descriptor::Routine(old), Descriptor::Routine(new)) => {
                 // An index holds the results of an immutable function.
                 old.volatility == new.volatility
@@ -202,31 +203,45 @@ fn keeps_columns_and_keys(old: &TableDescriptor, new: &TableDescriptor) -> bool 
     old.row_type() == new.row_type() && keys.all(|old| new.all_indexes().any(|new| new.id == old.id))
 }
 
-/// The other objects that `new` references, or references further parts of, compared with its state in `base`.
-pub(super) fn added_references(base: &Catalog, new: Descriptor) -> BTreeSet<u32> {
-    let id = new.id();
-    let old = base.descriptor(id).map(references).unwrap_or_default();
-    references(new).difference(&old).map(|address| address.descriptor).filter(|other| *other != id).collect()
+/// The other objects that an object references in `changed`, or references further parts of, compared with `base`.
+fn added_references(base: &Catalog, changed: &Catalog, id: u32) -> BTreeSet<u32> {
+    let (old, new) = (references(base, id), references(changed, id));
+    new.difference(&old).map(|address| address.descriptor).filter(|other| *other != id).collect()
 }
 
-fn references(mut object: Descriptor) -> BTreeSet<ObjectAddress> {
-    // These are not in the dependency graph.
+/// The same for an object that is about to be written, without roles and databases.
+pub(super) fn added_uses(base: &Catalog, new: &Descriptor) -> BTreeSet<u32> {
+    let id = new.id();
+    let old = used_objects(id, base.edges_from(id), base.table(id).map(|table| table.descriptor()));
+    let new = used_objects(id, &new.edges(), if let Descriptor::Table(table) = new { Some(table) } else { None });
+    new.difference(&old).map(|address| address.descriptor).filter(|other| *other != id).collect()
+}
+
+fn references(catalog: &Catalog, id: u32) -> BTreeSet<ObjectAddress> {
+    let Some(mut object) = catalog.descriptor(id) else { return BTreeSet::new() };
+
+    // Roles and databases are not in the dependency graph.
     let mut others = object.named_roles();
     if let Parent::Database(id) = object.header().parent {
         others.push(id);
     }
-    match &object {
-        Descriptor::Table(table) => {
-            others.extend(table.types.iter().map(|ty| ty.id));
-            others.extend(table.pending.iter().flat_map(|pending| pending.uses.iter().copied()));
-        }
-
-        Descriptor::Role(role) => others.extend(role.memberships.iter().map(|membership| membership.role)),
-        _ => {}
+    if let Descriptor::Role(role) = &object {
+        others.extend(role.memberships.iter().map(|membership| membership.role));
     }
 
-    let others = others.into_iter().map(|descriptor| ObjectAddress { descriptor, part: Part::Whole }.canonical());
-    object.edges().into_iter().map(|edge| edge.referenced).chain(others).collect()
+    let mut all = used_objects(id, catalog.edges_from(id), catalog.table(id).map(|table| table.descriptor()));
+    all.extend(others.into_iter().map(ObjectAddress::whole));
+    all
+}
+
+/// The ends of an object's edges. A table also uses the types that it has copies of, and the objects that its job needs.
+fn used_objects(id: u32, edges: &[Edge], table: Option<&TableDescriptor>) -> BTreeSet<ObjectAddress> {
+    let unlisted = table.into_iter().flat_map(|table| {
+        let pending = table.pending.iter().flat_map(|pending| pending.uses.iter().copied());
+        table.types.iter().map(|ty| ty.id).chain(pending)
+    });
+    let unlisted = unlisted.map(|descriptor| ObjectAddress { descriptor, part: Part::Whole }.canonical());
+    edges.iter().map(|edge| edge.referenced).filter(|address| address.descriptor != id).chain(unlisted).collect()
 }
 
 fn added_names(base: &Catalog, changed: &Catalog, id: u32) -> BTreeSet<Bytes> {
@@ -237,6 +252,14 @@ fn added_names(base: &Catalog, changed: &Catalog, id: u32) -> BTreeSet<Bytes> {
 fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
     use keys::{Namespace, name_lock_key as key};
 
+    if let Some(table) = catalog.table(id) {
+        let schema = table.schema_id;
+        let indexes = table.indexes.iter().chain(table.primary_key()).map(|index| &index.name);
+        let relations = indexes.chain([&table.name]).map(|name| key(Namespace::Relation, schema, name));
+        let statistics = table.statistics.iter().map(|object| key(Namespace::Statistics, schema, &object.name));
+        return relations.chain(statistics).collect();
+    }
+
     let Some(object) = catalog.descriptor(id) else { return BTreeSet::new() };
     let schema = object.schema_id().unwrap_or(0);
     let signature = |name: &str, types: Vec<PgType>| {
@@ -245,12 +268,6 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
     };
 
     let name = match &object {
-        Descriptor::Table(table) => {
-            let indexes = table.indexes.iter().chain(table.primary_key()).map(|index| &index.name);
-            let relations = indexes.chain([&table.name]).map(|name| key(Namespace::Relation, schema, name));
-            let statistics = table.statistics.iter().map(|object| key(Namespace::Statistics, schema, &object.name));
-            return relations.chain(statistics).collect();
-        }
         Descriptor::Sequence(sequence) => key(Namespace::Relation, schema, &sequence.name),
 
         Descriptor::Type(ty) => key(Namespace::Relation, schema, &ty.name),

@@ -65,7 +65,7 @@ impl Ddl<'_> {
 
         let context = self.context();
         let former = context.catalog.table(descriptor.id()).cloned();
-        let is_new = context.catalog.descriptor(descriptor.id()).is_none();
+        let is_new = context.catalog.header(descriptor.id()).is_none();
         definitions::summarize(&mut descriptor, &context.catalog);
         if let Descriptor::Table(table) = &mut descriptor
             && let Some(old) = context.catalog.table(table.id)
