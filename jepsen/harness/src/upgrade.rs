@@ -67,6 +67,7 @@ const GATED_BY_6: &[&str] = &[
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE TABLE collations (chosen regcollation)",
     "CREATE VIEW any_one AS SELECT any_value(1)",
+    "CREATE VIEW markup AS SELECT xmlelement(NAME a)",
     "CREATE TABLE merged (n int); CREATE VIEW merged_view AS SELECT n FROM merged;
      CREATE PROCEDURE clear_merged() BEGIN ATOMIC
      MERGE INTO merged_view USING (SELECT 1) one ON true WHEN MATCHED THEN DELETE; END",
