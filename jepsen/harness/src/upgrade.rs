@@ -39,6 +39,7 @@ const GATED_BY_6: &[&str] = &[
     "CREATE EXTERNAL CONNECTION gated AS 'nodelocal://1/gated'",
     "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
     "GRANT SET ON PARAMETER session_replication_role TO pg_monitor",
+    "CREATE FUNCTION methods() RETURNS SETOF pg_am LANGUAGE sql AS 'TABLE pg_am'",
     "ALTER ROLE ALL SET app.upgraded = on",
     "GRANT pg_checkpoint TO root",
     "CREATE TABLE computed (n int, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL)",

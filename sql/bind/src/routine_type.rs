@@ -14,7 +14,11 @@ pub fn routine_type(
     Context { catalog, session }: &Context,
     written: &TypeSyntax,
 ) -> Result<(RoutineType, i32), SqlError> {
-    let row_of = |name| Ok((RoutineType::Row(find_relation(catalog, session, &name_parts(name)?)?.id), -1));
+    let relation = |parts: &[String]| match find_relation(catalog, session, parts) {
+        Ok(table) => Ok(RoutineType::Row(table.id)),
+        Err(error) => catalog.system_row_type(session, parts).map(RoutineType::of).ok_or(error),
+    };
+    let row_of = |name| Ok((relation(&name_parts(name)?)?, -1));
     let ty = match written {
         TypeSyntax::RowOf(name) => return row_of(name),
         TypeSyntax::Named(data_type) => match (find_type(catalog, session, data_type), data_type) {
@@ -25,12 +29,17 @@ pub fn routine_type(
             let mut parts = name_parts(name)?;
             let unknown = || SqlError::syntax(format!("invalid type name \"{name}%TYPE\""));
             let column = parts.pop().filter(|_| !parts.is_empty()).ok_or_else(unknown)?;
-            let table = find_relation(catalog, session, &parts)?;
-            let position = table.position(&column).ok_or_else(|| {
-                let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+            let found = match find_relation(catalog, session, &parts) {
+                Ok(table) => table.position(&column).map(|position| table.columns[position].full_type()),
+                Err(_) => {
+                    let fields = catalog.type_of(relation(&parts)?)?.fields.unwrap_or_default();
+                    fields.iter().find(|field| field.name == column).map(|field| field.ty.clone())
+                }
+            };
+            found.ok_or_else(|| {
+                let message = format!("column \"{column}\" of relation \"{}\" does not exist", parts[parts.len() - 1]);
                 SqlError::new(code::UNDEFINED_COLUMN, message)
-            })?;
-            table.columns[position].full_type()
+            })?
         }
     };
     Ok((RoutineType::of(ty.declared()), ty.typmod))

@@ -84,7 +84,8 @@ pub(crate) fn resolve_type(
     if let Some(ty) = information_schema_domain(&parts).filter(|_| !has_modifiers) {
         return if is_array { ty.array() } else { Ok(ty) };
     }
-    let Some(found) = user_type(catalog, view, &parts, origin)? else {
+    let system = || catalog.system_row_type(view, &parts);
+    let Some(found) = user_type(catalog, view, &parts, origin)?.or_else(system) else {
         return built_in.map_err(
             |error| {
                 if error.code == code::UNDEFINED_OBJECT { missing(&parts, is_array) } else { error }

@@ -15,6 +15,7 @@ mod functions;
 mod large_object_function;
 pub mod layout;
 pub mod row_builder;
+mod row_types;
 mod settings;
 mod statistics_function;
 mod view_function;

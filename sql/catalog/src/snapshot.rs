@@ -88,7 +88,7 @@ pub struct Catalog {
     types: OrdMap<u32, Arc<TypeDescriptor>>,
     /// The OIDs of `types`, by schema and name.
     type_names: Names<u32>,
-    /// Derived from `tables`, by type OID.
+    /// Derived from `tables` and the system tables, by type OID.
     row_types: OrdMap<u32, Arc<TypeDescriptor>>,
     user_types: Arc<UserTypes>,
     /// Includes the dictionary of an `unaccent` extension, under the OID of the extension.
@@ -132,10 +132,10 @@ pub enum RelationRef {
 }
 
 impl Catalog {
-    /// A catalog with nothing in it but the built-in roles.
+    /// A catalog with nothing in it but the built-in roles and the row types of system tables.
     pub fn empty(version: u64) -> Self {
         let roles = RoleDescriptor::built_in().map(|role| (role.id, Arc::new(role))).collect();
-        Catalog { version, roles, ..Catalog::default() }
+        Catalog { version, roles, ..Catalog::default() }.with_system_row_types()
     }
 
     /// A copy of the object with that OID, to be changed.

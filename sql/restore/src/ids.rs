@@ -21,7 +21,8 @@ pub(crate) struct IdMap {
 impl IdMap {
     /// The OID that a reference gets.
     pub fn object(&self, id: u32) -> u32 {
-        find(&self.objects, id).unwrap_or(if id < FIRST_USER_ID { id } else { self.unused })
+        let is_built_in = PgType::relation_of_oid(id).unwrap_or(id) < FIRST_USER_ID;
+        find(&self.objects, id).unwrap_or(if is_built_in { id } else { self.unused })
     }
 
     pub fn pg_type(&self, mut ty: PgType) -> PgType {

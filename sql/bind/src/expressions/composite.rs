@@ -1,6 +1,7 @@
 //! Composite types: their fields, and rows that are cast to them.
 
 use sql_catalog::definition::{Derivation, FieldRef};
+use sql_catalog::pg_catalog::SystemTable;
 use sql_error::{SqlError, code};
 use sql_types::{CastContext, Datum, Field, PgType, Type};
 
@@ -45,7 +46,9 @@ impl ExprBuilder<'_> {
     /// being defined.
     pub(crate) fn whole_row(&self, columns: Vec<Output>, relation: Option<u32>, result_type: Option<&Type>) -> Expr {
         let mut row = Output::row(columns);
-        let relation_type = relation.map(|relation| self.with_fields(&PgType::row_of(relation).into()));
+        // A system table's row stays a record, since clients could not find its type in `pg_type`.
+        let relation_type = relation.map(PgType::row_of).filter(|ty| SystemTable::of_row_type(ty.oid()).is_none());
+        let relation_type = relation_type.map(|ty| self.with_fields(&ty.into()));
         let Some(declared) = relation_type.or_else(|| result_type.cloned()) else { return row };
 
         let is_alike = |(one, other): (&Field, &Field)| one.name == other.name && one.ty.base == other.ty.base;

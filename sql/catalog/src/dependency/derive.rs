@@ -106,7 +106,11 @@ impl Collector {
 
     fn add(&mut self, part: Part, referenced: impl IntoIterator<Item = ObjectAddress>, kind: DependencyKind) {
         let dependent = ObjectAddress::new(self.id, part);
-        let referenced = referenced.into_iter().map(ObjectAddress::canonical);
+        // The row types of system tables cannot be dropped.
+        let is_droppable = |own: &ObjectAddress| {
+            !matches!(own.part, Part::RowType | Part::ArrayType) || own.descriptor >= FIRST_USER_ID
+        };
+        let referenced = referenced.into_iter().map(ObjectAddress::canonical).filter(is_droppable);
         self.edges.extend(referenced.map(|referenced| Edge { dependent, referenced, kind }));
     }
 

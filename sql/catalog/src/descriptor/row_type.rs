@@ -19,14 +19,22 @@ impl TableDescriptor {
             next_id = column.id + 1;
         }
 
+        let own = TypeDescriptor::of_relation(self.id, self.schema_id, &self.name, self.owner, attributes);
+        TypeDescriptor { dropped_attributes, ..own }
+    }
+}
+
+impl TypeDescriptor {
+    /// The row type of a relation that has no dropped columns.
+    pub(crate) fn of_relation(relation: u32, schema_id: u32, name: &str, owner: u32, attributes: Vec<Field>) -> Self {
         TypeDescriptor {
-            id: PgType::row_of(self.id).oid(),
-            schema_id: self.schema_id,
-            name: self.name.clone(),
-            owner: self.owner,
+            id: PgType::row_of(relation).oid(),
+            schema_id,
+            name: name.to_owned(),
+            owner,
             acl: Acl::default(),
             definition: TypeDefinition::Composite(attributes),
-            dropped_attributes,
+            dropped_attributes: Vec::new(),
             part_comments: Vec::new(),
             array_dimensions: Vec::new(),
             named_types: Vec::new(),

@@ -134,7 +134,7 @@ impl Catalog {
         self.types.insert(ty.id, Arc::new(ty));
     }
 
-    pub(super) fn insert_row_type(&mut self, ty: TypeDescriptor) {
+    pub(crate) fn insert_row_type(&mut self, ty: TypeDescriptor) {
         Arc::make_mut(&mut self.user_types).insert(ty.id, ty.user_type());
         self.row_types.insert(ty.id, Arc::new(ty));
     }

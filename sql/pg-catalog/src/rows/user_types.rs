@@ -66,7 +66,7 @@ pub(super) fn pg_type(table: &SystemTable, context: &Context) -> Vec<Row> {
             std::array::from_fn(|at| row.map_or(oid(0), |row| row[first_function + at].clone()))
         }
     };
-    for ty in context.types().chain(context.row_types()) {
+    for ty in context.types().chain(context.row_types()).chain(context.used_system_row_types()) {
         let own = ty.pg_type();
         for declared in std::iter::once(own).chain(own.array()) {
             let base = ty.domain().filter(|_| declared == own).map_or(declared, |domain| domain.over.base);
@@ -111,7 +111,11 @@ fn type_row(
         char(base.category()),
         TRUE,
         char(','),
-        oid(if declared.is_row() { ty.relation_id() } else { 0 }),
+        oid(if declared.is_row() {
+            SystemTable::of_row_type(ty.id).map_or(ty.relation_id(), |own| own.oid)
+        } else {
+            0
+        }),
         oid(if is_array { ARRAY_SUBSCRIPTS } else { 0 }),
         oid(declared.element().map_or(0, PgType::oid)),
         oid(declared.array().map_or(0, PgType::oid)),

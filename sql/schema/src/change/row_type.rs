@@ -6,6 +6,7 @@
 use kv_types::version::Feature;
 use sql_catalog::definition::{Constant, NodeKind};
 use sql_catalog::dependency::Part;
+use sql_catalog::pg_catalog::SystemTable;
 use sql_catalog::{Catalog, Descriptor, LockMode, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
@@ -15,6 +16,7 @@ use crate::context::Ddl;
 
 /// Backups of earlier versions would keep such a routine without its table.
 const TEMPORARY_SIGNATURES: Feature = Feature::v6("a routine with the row type of a temporary table");
+const SYSTEM_ROWS: Feature = Feature::v6("a stored object that uses the row type of a system table");
 
 /// Checks the row types that an object is about to use, and locks the relations whose row types a table begins to store.
 pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result<(), SqlError> {
@@ -24,6 +26,11 @@ pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result
             ddl.node.cluster.require(Feature::ROW_TYPES)?;
         }
         refuse_temporary(&catalog, object)?;
+    }
+
+    if object.has_type(is_system_row) {
+        ddl.node.cluster.require(SYSTEM_ROWS)?;
+        refuse_system_rows(object)?;
     }
 
     if has_temporary_signature(&catalog, object) {
@@ -56,7 +63,26 @@ pub(crate) async fn admit_uses(ddl: &mut Ddl<'_>, object: &Descriptor) -> Result
 /// The other relations whose row types `new` holds copies of, and `old` did not.
 pub(crate) fn newly_copied(old: Option<&TableDescriptor>, new: &TableDescriptor) -> Vec<u32> {
     let added = new.types.iter().filter(|ty| old.is_none_or(|old| !old.uses_type(ty.id)));
-    added.filter_map(|ty| ty.pg_type().relation()).filter(|relation| *relation != new.id).collect()
+    let added = added.map(|ty| ty.pg_type()).filter(|ty| !is_system_row(*ty));
+    added.filter_map(PgType::relation).filter(|relation| *relation != new.id).collect()
+}
+
+fn is_system_row(ty: PgType) -> bool {
+    SystemTable::of_row_type(ty.oid()).is_some()
+}
+
+/// A later release may change the columns of a system table, so no value of its row type is stored.
+fn refuse_system_rows(object: &Descriptor) -> Result<(), SqlError> {
+    let is_stored = match object {
+        Descriptor::Table(table) => table.columns.iter().any(|column| is_system_row(column.ty)),
+        Descriptor::Type(ty) => ty.parts().any(|id| SystemTable::of_row_type(id).is_some()),
+        _ => false,
+    };
+
+    if is_stored {
+        return Err(SqlError::unsupported("using the row type of a system table in a column or a type"));
+    }
+    Ok(())
 }
 
 /// Whether an object names a row type where cluster version 4 cannot. Routines could always take and return single rows.

@@ -127,7 +127,9 @@ impl Context {
     pub(in crate::pg_catalog) fn routine_of_signature(&self, text: &str) -> Option<&Arc<RoutineDescriptor>> {
         let (name, types) = signature(text)?;
         let is_it = |(ty, written): (RoutineType, &&str)| match ty {
-            RoutineType::Row(id) => self.relation_oid(written) == Some(id),
+            RoutineType::Row(id) => {
+                self.relation_oid(written) == Some(id) || self.find_type(written) == Some(ty.pg_type())
+            }
             RoutineType::Plain(ty) => {
                 self.session.types.type_oid(written).or_else(|| self.user_type_oid(written)) == Some(ty.oid())
             }

@@ -1,11 +1,13 @@
 //! The types that users have made in the session's database, and what they are called there.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::PgType;
 use sql_types::identifiers::qualified_name;
 
 use super::{Context, quote_identifier};
+use crate::pg_catalog::SystemTable;
 use crate::{PG_CATALOG_OID, TypeDescriptor};
 
 impl Context {
@@ -28,6 +30,13 @@ impl Context {
     /// The row types of the tables and views in the session's database.
     pub fn row_types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
         self.tables().filter_map(|table| self.catalog.row_type(table.id))
+    }
+
+    /// The row types of the system tables that the routines of the session's database take or return.
+    pub fn used_system_row_types(&self) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        let relations = BTreeSet::from_iter(self.routines().flat_map(|routine| routine.row_relations()));
+        let types = relations.into_iter().filter_map(|relation| self.catalog.row_type(relation));
+        types.filter(|ty| SystemTable::of_row_type(ty.id).is_some())
     }
 
     /// The composite types of the session's database.
@@ -70,6 +79,12 @@ impl Context {
     }
 
     pub(super) fn type_display_name(&self, ty: &TypeDescriptor) -> String {
+        if let Some(table) = SystemTable::of_row_type(ty.id) {
+            let schema_id = self.extension_schema(table).unwrap_or(ty.schema_id);
+            let is_visible =
+                self.find_type(table.name).and_then(|found| SystemTable::of_row_type(found.oid())).is_some();
+            return if is_visible { ty.name.clone() } else { self.name_in_schema(schema_id, &ty.name) };
+        }
         if self.is_type_visible(ty) { quote_identifier(&ty.name) } else { self.type_qualified_name(ty) }
     }
 
@@ -78,7 +93,8 @@ impl Context {
         let parts = qualified_name(element).ok()?;
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let path = self.catalog.lookup_path(&self.session);
-        let found = self.catalog.resolve_type(&self.session, &path, &parts).ok()??;
+        let found = self.catalog.resolve_type(&self.session, &path, &parts).ok()?;
+        let found = found.or_else(|| self.catalog.system_row_type(&self.session, &parts))?;
         if element.len() < text.len() { found.array() } else { Some(found) }
     }
 }
