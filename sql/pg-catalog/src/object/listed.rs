@@ -199,6 +199,7 @@ fn description_of(context: &Context, found: &ObjectIdentity) -> Option<String> {
             format!("default privileges on new {target} belonging to role {}{place}", found.names[0])
         }
         "pg_collation" | "pg_ts_config" | "pg_ts_dict" => format!("{kind} {}", context.object_name(id)?),
+        "pg_ts_parser" | "pg_ts_template" | "pg_type" => format!("{kind} {}", quote_identifier(found.name.as_ref()?)),
         _ => format!("{kind} {name}"),
     })
 }
