@@ -62,6 +62,7 @@ mod user_aggregate;
 mod vectorized;
 mod view_functions;
 mod window;
+mod xml_query;
 
 pub(crate) use check::CheckRows;
 pub(crate) use demand::drains_cte;

@@ -39,6 +39,8 @@ pub enum Invocation {
     Settings,
     /// See [`sql_bind::tree::Effect::CurrentPolicy`], whose arguments these are. Gives a row if the policies hold.
     CurrentPolicy(Vec<Datum>),
+    /// The text of a query that may not write. Gives each of its rows as one record.
+    Query(String),
     /// A function on large objects, with arguments that are not NULL.
     LargeObject(sql_catalog::pg_catalog::LargeObjectFunction, Vec<Datum>),
 }

@@ -68,6 +68,7 @@ mod transitions;
 mod trigrams;
 mod type_modifiers;
 mod uuids;
+mod xml_mapping;
 
 pub use aggregate::{Accumulator, AggregateFunction, aggregate_names, is_aggregate};
 pub use builtin::signatures;
@@ -90,6 +91,7 @@ pub use sql_json::{SQL_JSON, SQL_JSON_STABLE, SQL_JSON_TABLE};
 pub use system_columns::{CTID_OF, SAMPLE_OF, SAMPLE_SHARE, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};
 pub use trigrams::{is_trigram_operator, similarity_threshold};
+pub use xml_mapping::XmlMapping;
 
 #[cfg(test)]
 mod tests;

@@ -155,7 +155,7 @@ fn serialize(call: &Call<'_>, a: &[Datum]) -> Result {
 }
 
 /// A value that is not NULL, in XML Schema's notation. `escapes` is false where the caller escapes the result.
-fn map_value(value: &Datum, ty: PgType, escapes: bool, settings: &TypeSettings) -> Result<String> {
+pub(super) fn map_value(value: &Datum, ty: PgType, escapes: bool, settings: &TypeSettings) -> Result<String> {
     let infinite = |name: &str| {
         let detail = format!("XML does not support infinite {name} values.");
         Err(SqlError::new("22008", format!("{name} out of range")).detail(detail))

@@ -19,7 +19,7 @@ use crate::call_stack::Usage;
 use crate::host::Host;
 use crate::local::LocalHost;
 use crate::validate::check_strings;
-use crate::{plpgsql, sql_function, timing};
+use crate::{plpgsql, sql_function, statements, timing};
 
 /// Runs a statement's `work` on `tables`, and executes the routines that it calls through `routines`.
 ///
@@ -223,6 +223,7 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 }
                 return Ok(rows);
             }
+            Invocation::Query(text) => return Box::pin(statements::query_records(host, text)).await,
             Invocation::LargeObject(function, args) => return call_large_object(host, *function, args).await,
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 if !call.is_authorized {
@@ -323,7 +324,7 @@ async fn run_body<H: Host>(
             values
         }
         Invocation::EventTrigger(_, event) => plpgsql::run_event_trigger(host, invoke, body, routine, &event).await,
-        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::LargeObject(..) => {
+        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::LargeObject(..) | Invocation::Query(_) => {
             Err(SqlError::internal("the invocation has no routine"))
         }
     };

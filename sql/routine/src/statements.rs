@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_bind::Variables;
 use sql_catalog::pg_catalog::Context;
 use sql_error::{SqlError, code};
+use sql_execute::KeptRows;
 use sql_parser::plpgsql::{NameConflict, Sql};
 use sql_parser::{Control, Statement};
 use sql_types::{Datum, Type};
@@ -73,6 +74,23 @@ pub(crate) async fn run_dynamic<H: Host>(
         result = run_plan(host, &plan, &statement, &frame, is_volatile, fetch.clone()).await?;
     }
     Ok(result)
+}
+
+/// Executes a query as a stable function would, and returns each of its rows as one record.
+pub(crate) async fn query_records<H: Host>(host: &mut H, text: &str) -> Result<KeptRows, SqlError> {
+    host.apply_set_config()?;
+    host.call_stack().push()?;
+    let frame = Frame::new(NameConflict::UseColumn);
+    let result = run_dynamic(host, text, Vec::new(), &frame, false, Fetch::All).await;
+    host.call_stack().pop();
+
+    let mut result = result?;
+    let fields = result.fields.take().ok_or_else(|| SqlError::new("22000", "invalid query"))?;
+    let mut records = KeptRows::new(host.state().memory);
+    for row in std::mem::take(&mut result.rows) {
+        records.push(vec![Datum::record(fields.clone(), row)?])?;
+    }
+    Ok(records)
 }
 
 async fn run_plan<H: Host>(

@@ -17,7 +17,7 @@ use crate::errors::Result;
 use crate::tree::{Advisory, Comparison, Effect, Expr, Op, TransactionFunction};
 
 /// The functions that the executor computes itself: name, arguments, result.
-pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 36] = [
+pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 38] = [
     ("setseed", &[PgType::Float8], PgType::Void, Effect::SetSeed),
     ("txid_current", &[], PgType::Int8, Effect::Transaction(TransactionFunction::Id)),
     ("txid_current_if_assigned", &[], PgType::Int8, Effect::Transaction(TransactionFunction::IdIfAssigned)),
@@ -49,6 +49,8 @@ pub(crate) const EFFECTS: [(&str, &[PgType], PgType, Effect); 36] = [
     ("pg_sleep_for", &[PgType::Interval], PgType::Void, Effect::Sleep),
     ("pg_sleep_until", &[PgType::TimestampTz], PgType::Void, Effect::Sleep),
     ("pg_notification_queue_usage", &[], PgType::Float8, Effect::NotificationUsage),
+    ("query_to_xml", &[PgType::Text, PgType::Bool, PgType::Bool, PgType::Text], PgType::Xml, Effect::QueryToXml),
+    ("table_to_xml", &[PgType::Regclass, PgType::Bool, PgType::Bool, PgType::Text], PgType::Xml, Effect::QueryToXml),
     ("pg_notify", &[PgType::Text, PgType::Text], PgType::Void, Effect::Notify),
     ("pg_blocking_pids", &[PgType::Int4], PgType::Int4Array, Effect::BlockingPids),
     ("pg_cancel_backend", &[PgType::Int4], PgType::Bool, Effect::CancelBackend),
@@ -199,7 +201,15 @@ impl ExprBuilder<'_> {
         let given: Vec<PgType> = args.iter().map(|arg| arg.ty.base).collect();
         let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(&given, wanted));
         let (_, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
-        if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) = (wanted, args.first().and_then(Expr::as_const)) {
+        if effect == Effect::QueryToXml {
+            // What a stored definition reads must be known without executing it.
+            if self.is_defining || self.views.is_defining {
+                return Err(SqlError::unsupported(format!("{name} in a stored definition")));
+            }
+            self.calls_routines = true;
+        } else if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) =
+            (wanted, args.first().and_then(Expr::as_const))
+        {
             let sequence = Expr::constant(Datum::Oid(self.sequence_in_literal(sequence)?), PgType::Regclass);
             let constant = sequence.as_const().cloned();
             self.observe(args[0].tag, || Coercion { to: PgType::Regclass, constant, user_cast: None });

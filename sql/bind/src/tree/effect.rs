@@ -58,6 +58,8 @@ pub enum Effect {
     ResetCounters,
     /// `pg_advisory_lock` and its kin.
     Advisory(Advisory),
+    /// `query_to_xml` and `table_to_xml`, whose query the session executes.
+    QueryToXml,
     /// A function on large objects, which the session executes.
     LargeObject(sql_catalog::pg_catalog::LargeObjectFunction),
 }

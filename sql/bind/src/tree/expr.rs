@@ -290,7 +290,7 @@ impl Op {
             Op::Effect(Effect::CurrentPolicy | Effect::Transaction(super::TransactionFunction::Snapshot)) => {
                 Traits::WAITS
             }
-            Op::Effect(Effect::LargeObject(_)) => {
+            Op::Effect(Effect::LargeObject(_) | Effect::QueryToXml) => {
                 Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES
             }
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,

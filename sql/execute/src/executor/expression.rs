@@ -231,6 +231,7 @@ impl<'p> Execution<'p> {
                     let result = self.invoke(|| Invocation::LargeObject(*function, values.clone())).await?;
                     Ok(result.into_iter().next().unwrap_or(Datum::Null))
                 }
+                Op::Effect(Effect::QueryToXml) => Box::pin(self.query_to_xml(&values)).await,
                 Op::Effect(Effect::Statistic(function)) => Ok(Box::pin(self.read_counter(*function, &values[0])).await),
                 Op::Effect(Effect::SequenceData) => Box::pin(self.sequence_data(&values[0])).await,
                 Op::Effect(column @ (Effect::SequenceValue | Effect::SequenceIsCalled)) => {
@@ -404,7 +405,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
-        Effect::CurrentPolicy | Effect::LargeObject(_) => unreachable!("the session executes it"),
+        Effect::CurrentPolicy | Effect::LargeObject(_) | Effect::QueryToXml => unreachable!("the session executes it"),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::NotificationUsage => return Ok(Box::pin(notification_usage(running)).await),

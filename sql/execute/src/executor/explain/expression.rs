@@ -113,6 +113,7 @@ impl Printer<'_, '_> {
             Op::Field(place) => format!("({}).f{}", args[0], place + 1),
             Op::WithField(_) => infix(":="),
             Op::Routine(called) => call(&called.routine.name),
+            Op::Effect(Effect::QueryToXml) => call("query_to_xml"),
             Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Size(function)) => call(function.name()),
             Op::Effect(Effect::LargeObject(function)) => call(function.name()),
