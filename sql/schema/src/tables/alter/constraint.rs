@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{CheckDescriptor, Deferrability, IndexColumn, IndexDescriptor, LockMode, Table};
+use sql_catalog::{CheckDescriptor, Deferrability, IndexColumn, IndexDescriptor, LockMode, Table, TablePart};
 use sql_context::names::is_named;
 use sql_error::{SqlError, code};
 use sql_parser::Statement;
@@ -134,6 +134,7 @@ async fn replace_index(
     definition: IndexDefinition,
     is_primary: bool,
 ) -> Result<Arc<Table>, SqlError> {
+    let comment = table.comment(TablePart::Index(found.id));
     let mut descriptor = table.descriptor().clone();
     ddl.remove_index(&mut descriptor, found.id);
     let table = ddl.put_table(descriptor).await?;
@@ -144,13 +145,19 @@ async fn replace_index(
     } else {
         builder.add_index(definition).await?;
     }
-    match builder.table.indexes.get_mut(table.indexes.len()) {
-        Some(secondary) => {
-            secondary.parent = found.parent;
-            ddl.begin_index(table.id, secondary).await?;
-        }
-        None => builder.table.primary.parent = found.parent,
+
+    let secondary = builder.table.indexes.get_mut(table.indexes.len());
+    let is_secondary = secondary.is_some();
+    let new = secondary.unwrap_or(&mut builder.table.primary);
+    (new.parent, new.is_clustered) = (found.parent, found.is_clustered);
+    // A dump that named a deferrable index as the replica identity could not be restored.
+    new.is_replica_identity = found.is_replica_identity && new.deferrability == Deferrability::NotDeferrable;
+    if is_secondary {
+        ddl.begin_index(table.id, new).await?;
     }
+
+    let id = new.id;
+    builder.table.set_comment(TablePart::Index(id), comment);
     ddl.put_table(builder.table).await
 }
 
