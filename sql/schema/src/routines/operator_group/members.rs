@@ -4,7 +4,7 @@
 
 use sql_bind::{name_parts, routine_type};
 use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
-use sql_catalog::{GroupMember, IndexMethod, MemberSlot, OperatorGroup};
+use sql_catalog::{ClassDefinition, GroupMember, IndexMethod, MemberSlot, OperatorGroup};
 use sql_error::{SqlError, code};
 use sql_parser::{MemberSyntax, SlotSyntax, TypeSyntax};
 use sql_types::PgType;
@@ -60,10 +60,10 @@ pub(super) fn drop_members(
             return needed(format!("cannot drop {name} because an operator class requires it"));
         }
 
-        // A dump of the table would be restored with another function, or with none.
+        // A dump of the table would be restored with other routing, or not at all.
         let routes_by_it = |id: &u32| {
             let class = context.catalog.get::<OperatorGroup>(*id).and_then(|group| group.class);
-            class.is_some_and(|class| class.family == family.id && class.hash_function() == slot)
+            class.is_some_and(|class| class.family == family.id && routes_rows(family.method, class, slot))
         };
         let mut tables = context.catalog.tables();
         if let Some(table) =
@@ -74,6 +74,14 @@ pub(super) fn drop_members(
         family.members.retain(|member| member.slot != slot);
     }
     Ok(())
+}
+
+/// Whether a partition key with this class relies on a member: the hash function, or the operators `<` and `=`.
+fn routes_rows(method: IndexMethod, class: ClassDefinition, slot: MemberSlot) -> bool {
+    match method {
+        IndexMethod::Hash => slot == class.hash_function(),
+        _ => slot.is_operator && matches!(slot.number, 1 | 3) && [slot.left, slot.right] == [class.input; 2],
+    }
 }
 
 fn resolve_operator(
