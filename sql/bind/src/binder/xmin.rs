@@ -91,13 +91,18 @@ impl Binder<'_> {
 
     /// Whether a node with an `xmin` among its operands depends on its order, or relates it to a real ID.
     fn needs_real_id(&self, node: &def::Node, value: &Expr) -> bool {
-        let mut reads_transactions = false;
-        value.walk(&mut |part| reads_transactions |= matches!(part.op, Op::Effect(Effect::Transaction(_))));
+        let (mut reads_transactions, mut has_arithmetic) = (false, false);
+        value.walk(&mut |part| {
+            reads_transactions |= matches!(part.op, Op::Effect(Effect::Transaction(_)));
+            has_arithmetic |= matches!(part.op, Op::Arithmetic(_));
+        });
 
         match &node.kind {
-            // A hash is positive, like an ID.
-            NodeKind::Operator { .. } if value.args.iter().any(is_zero) => false,
-            NodeKind::Operator { symbol, .. } => reads_transactions || ORDER_OPERATORS.contains(&symbol.as_str()),
+            // A hash is positive, like an ID. The sign of a difference is an order.
+            NodeKind::Operator { .. } if !has_arithmetic && value.args.iter().any(is_zero) => false,
+            NodeKind::Operator { symbol, .. } | NodeKind::Any(symbol) | NodeKind::All(symbol) => {
+                reads_transactions || ORDER_OPERATORS.contains(&symbol.as_str())
+            }
             NodeKind::Between { .. } => true,
             NodeKind::Distinct | NodeKind::InList { .. } => reads_transactions,
             NodeKind::Call(call) => {
