@@ -114,6 +114,9 @@ impl<'a> ExprBuilder<'a> {
 
     /// Binds the polymorphic types of a call whose arguments are for the parameters at `places`. The defaults of the
     /// others count too, unless they contradict the arguments: then they are converted.
+    ///
+    /// In a stored definition the arguments have precedence. A new one has stored their casts, and one from an earlier
+    /// release must keep its types, because indexes and views depend on them.
     fn infer_with_defaults(
         &mut self,
         routine: &RoutineDescriptor,
@@ -121,17 +124,19 @@ impl<'a> ExprBuilder<'a> {
         declared: &[PgType],
         types: &[Type],
     ) -> Result<Option<Polymorphism>> {
+        let of_arguments = Polymorphism::infer(declared, types);
+        let fixed = of_arguments.as_ref().filter(|_| self.is_stored || self.is_stored_text);
+        let is_open = |ty: PgType| ty.is_polymorphic() && fixed.is_none_or(|fixed| fixed.resolve(ty).is_err());
+
         let (mut all_declared, mut all_types) = (declared.to_vec(), types.to_vec());
         for (place, parameter) in routine.parameters.iter().enumerate() {
             let ty = parameter.ty.pg_type();
-            if let Some(default) =
-                parameter.default.as_ref().filter(|_| ty.is_polymorphic() && !places.contains(&place))
-            {
+            if let Some(default) = parameter.default.as_ref().filter(|_| is_open(ty) && !places.contains(&place)) {
                 all_declared.push(ty);
                 all_types.push(self.parameter_default(default, &ty.into())?.ty);
             }
         }
-        Ok(Polymorphism::infer(&all_declared, &all_types).or_else(|| Polymorphism::infer(declared, types)))
+        Ok(Polymorphism::infer(&all_declared, &all_types).or(of_arguments))
     }
 
     pub(crate) fn routine_call(&mut self, candidate: Candidate, args: Vec<Argument>) -> Result<Expr> {
