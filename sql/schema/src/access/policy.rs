@@ -8,6 +8,7 @@ use sql_parser::PolicyClauses;
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::objects::ownership::grantees;
+use crate::objects::temporary::reads_temporary;
 use crate::tables::trigger::{check_is_table, no_such_part, part_exists};
 
 pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Result<CommandTag, SqlError> {
@@ -59,10 +60,8 @@ pub(crate) async fn put_policy(ddl: &mut Ddl<'_>, clauses: &PolicyClauses) -> Re
         }
     }
 
-    let is_temporary =
-        |id: u32| context.catalog.table(id).is_some_and(|read| context.catalog.is_temporary(read.schema_id));
-    if !is_temporary(table.id)
-        && policy.expressions().flat_map(|condition| &condition.reads).any(|read| is_temporary(read.table))
+    if !context.catalog.is_temporary(table.schema_id)
+        && policy.expressions().any(|condition| reads_temporary(&context.catalog, condition))
     {
         return Err(SqlError::unsupported("a policy of a permanent table that reads a temporary one"));
     }

@@ -7,7 +7,10 @@
 use std::sync::Arc;
 
 use sql_bind::name_parts;
-use sql_catalog::{Catalog, Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor};
+use sql_catalog::definition::RangeKind;
+use sql_catalog::{
+    Catalog, Descriptor, OnCommit, Privileges, RelationRef, SUPERUSER_OID, SchemaDescriptor, ViewDefinition,
+};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_parser::{StatementKind, TableStatement};
@@ -140,4 +143,15 @@ pub fn is_private_ddl(kind: &StatementKind, catalog: &Catalog, view: &SessionVie
         }
         _ => false,
     }
+}
+
+/// Whether a view's query or a policy's condition reads a temporary table, view or sequence.
+pub(crate) fn reads_temporary(catalog: &Catalog, definition: &ViewDefinition) -> bool {
+    let tables = definition.reads.iter().filter_map(|read| Some(catalog.table(read.table)?.schema_id));
+    let ranges = definition.query.resolved().into_iter().flat_map(|tree| &tree.ranges);
+    let sequences = ranges.filter_map(|range| match range.kind {
+        RangeKind::Sequence(id) => Some(catalog.sequence(id)?.schema_id),
+        _ => None,
+    });
+    tables.chain(sequences).any(|schema_id| catalog.is_temporary(schema_id))
 }

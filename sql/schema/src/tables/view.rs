@@ -17,7 +17,7 @@ use crate::change::scan::Pages;
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::functions;
 use crate::indexes::storage_parameters::{self, Target};
-use crate::objects::temporary::place_object;
+use crate::objects::temporary::{place_object, reads_temporary};
 use crate::tables::build::{TableBuilder, table_builder};
 use crate::tables::create::{add_columns_of_query, begin_from_query, begin_relation, put_new_table};
 
@@ -30,7 +30,7 @@ pub(crate) async fn create_view(
 ) -> Result<CommandTag, SqlError> {
     ddl.begin_ddl().await?;
     let (_, definition) = define_view(ddl, statement, 0, query)?;
-    let is_temporary = new.is_temporary || reads_temporary(ddl, &definition);
+    let is_temporary = new.is_temporary || reads_temporary(&ddl.catalog(), &definition);
     let (schema_id, name) = place_object(ddl, &new.name, is_temporary).await?;
     if is_temporary && !new.is_temporary {
         ddl.notice(format!("view \"{name}\" will be a temporary view"));
@@ -85,7 +85,7 @@ pub(crate) async fn create_materialized_view(
     let mut builder = view_of(ddl, statement, &blank, new, query, true)?;
     if let Some(view) = &mut builder.table.view {
         view.is_populated = with_data;
-        if reads_temporary(ddl, view) {
+        if reads_temporary(&ddl.catalog(), view) {
             let message = "materialized views must not use temporary tables or views";
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
         }
@@ -205,11 +205,6 @@ fn define_view(
     let mut binder = Binder::of_statement(functions(&context), statement, &[]);
     let (bound, definition) = binder.resolve_view(id, query)?;
     Ok((bound.outputs, definition))
-}
-
-fn reads_temporary(ddl: &mut Ddl<'_>, view: &ViewDefinition) -> bool {
-    let catalog = ddl.context().catalog;
-    view.reads.iter().filter_map(|read| catalog.table(read.table)).any(|table| catalog.is_temporary(table.schema_id))
 }
 
 /// CREATE OR REPLACE may only append columns, because dependents use the existing ones.
