@@ -1,6 +1,6 @@
 //! IS DISTINCT FROM and NULLIF with a user-defined `=`. They become a CASE that calls it.
 //!
-//! That repeats their operands, so volatile ones and subqueries are left to be refused.
+//! That repeats their operands, so volatile ones, subqueries and very large ones are left to be refused.
 
 use sql_catalog::definition::NodeKind;
 use sql_types::{Datum, PgType};
@@ -9,6 +9,9 @@ use super::{Resolver, Value};
 use crate::errors::Result;
 use crate::expressions::literal::null;
 use crate::tree::{Expr, Op};
+
+/// Limit on the nodes of a repeated operand. Nested uses would grow exponentially without it.
+const OPERAND_NODES_MAX: usize = 1000;
 
 impl Resolver<'_> {
     /// `left IS DISTINCT FROM right`.
@@ -61,7 +64,10 @@ impl Resolver<'_> {
 }
 
 fn is_repeatable(value: &Expr) -> bool {
-    let mut has_subquery = false;
-    value.walk(&mut |part| has_subquery |= matches!(part.op, Op::Operand(_)));
-    !has_subquery && !value.is_volatile()
+    let (mut has_subquery, mut nodes) = (false, 0);
+    value.walk(&mut |part| {
+        has_subquery |= matches!(part.op, Op::Operand(_));
+        nodes += 1;
+    });
+    nodes <= OPERAND_NODES_MAX && !has_subquery && !value.is_volatile()
 }
