@@ -164,8 +164,6 @@ impl Binder<'_> {
             }
             let expr = match join.kind {
                 def::JoinKind::Full => Expr::new(Op::Coalesce, both, ty),
-                // The numeric input has the scale.
-                def::JoinKind::Inner if left.ty.base.is_integer() && right.ty.base == PgType::Numeric => both.remove(1),
                 kind => both.remove(usize::from(kind == def::JoinKind::Right)),
             };
             item.columns.push(Output { name: name.clone(), expr });

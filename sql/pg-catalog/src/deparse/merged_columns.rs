@@ -4,7 +4,7 @@ use sql_catalog::Catalog;
 use sql_catalog::definition::{ColumnRef, JoinKind, NodeKind, RangeKind, Tree};
 use sql_types::{Collation, PgType, Type};
 
-use super::column_types::{column_base, column_type};
+use super::column_types::column_type;
 
 /// Replaces each reference to a merged column with an input column that has the same value and type.
 pub(super) fn replace_with_inputs(tree: &mut Tree, catalog: &Catalog) {
@@ -24,9 +24,7 @@ fn equal_input(tree: &Tree, catalog: &Catalog, column: ColumnRef, ty: &Type) -> 
     };
 
     let inputs = join.using.get(column.column as usize - 1)?;
-    let has_integer_first = || column_base(tree, catalog, inputs[0]).is_some_and(PgType::is_integer);
     let candidates = match join.kind {
-        JoinKind::Inner if ty.base == PgType::Numeric && has_integer_first() => &inputs[1..],
         JoinKind::Inner if has_one_form(ty) => &inputs[..],
         JoinKind::Inner | JoinKind::Left => &inputs[..1],
         JoinKind::Right => &inputs[1..],

@@ -96,9 +96,7 @@ impl Converter<'_> {
                 _ => value,
             }
         };
-        let first = column_base(original, catalog, join.using[column.column as usize - 1][0]);
         match join.kind {
-            JoinKind::Inner if base == Some(PgType::Numeric) && first.is_some_and(PgType::is_integer) => input(1),
             JoinKind::Inner | JoinKind::Left => input(0),
             JoinKind::Right => input(1),
             JoinKind::Full => {
