@@ -155,9 +155,9 @@ impl Binder<'_> {
             }
             "tableoid" => Expr::constant(Datum::Oid(oid), PgType::Oid),
             "ctid" if !item.key.is_empty() => computed(CTID_OF, item.key.iter().map(|id| self.column(*id)).collect())?,
-            // A system table without OIDs begins with its key, whose columns have a fixed width.
+            // A system table without OIDs begins with its key: at most 7 columns of a fixed width. Later ones may be NULL.
             "ctid" if pg_catalog::table_by_oid(oid).is_some() => {
-                let values = item.columns.iter().map(|column| column.expr.clone());
+                let values = item.columns.iter().take(7).map(|column| column.expr.clone());
                 computed(CTID_OF, values.take_while(|value| value.ty.base.typlen() > 0).collect())?
             }
             "xmin" => computed(XMIN_OF, item.columns.iter().map(|column| column.expr.clone()).collect())?,
