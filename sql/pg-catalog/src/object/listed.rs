@@ -155,6 +155,8 @@ pub(super) fn describe(context: &Context, object: ObjectId) -> Result<Option<Str
             ("type", Some(context.type_name(ty, -1)))
         }
         "pg_amop" | "pg_amproc" => return Ok(describe_member(context, object)),
+        // These have no kind, which matters only if the object exists.
+        class @ ("pg_enum" | "pg_parameter_acl") if Entry::of(context, class, object.id).is_none() => return Ok(None),
         _ => return Ok(description_of(context, &identify(context, object)?)),
     };
     Ok(name.map(|name| format!("{kind} {name}")))
