@@ -18,7 +18,7 @@ pub use identity::{ObjectIdentity, identify};
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::{Relation, shown_columns, shown_indexes};
-use sql_catalog::{Catalog, NotNullConstraint, Table, TypeDescriptor};
+use sql_catalog::{NotNullConstraint, Table, TypeDescriptor};
 use sql_error::SqlError;
 
 use crate::object_id::{ObjectId, default_id};

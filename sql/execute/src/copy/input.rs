@@ -515,6 +515,13 @@ impl CopyIn {
             return malformed("extra data after last expected column".to_owned());
         }
 
+        // ON_ERROR must not hide a misplaced marker behind a bad value.
+        if !self.defaults.is_empty() {
+            for at in (0..fields.count()).filter(|at| fields.is_default(*at)) {
+                self.defaults.require(at, &self.table.columns[self.targets[at]].name)?;
+            }
+        }
+
         let mut row = Vec::with_capacity(fields.count());
         for (at, (position, constraints)) in self.targets.iter().zip(&self.constraints).enumerate() {
             let column = &self.table.columns[*position];
@@ -522,7 +529,6 @@ impl CopyIn {
                 return malformed(format!("missing data for column \"{}\"", column.name));
             }
             if fields.is_default(at) {
-                self.defaults.require(at, &column.name)?;
                 row.push(Datum::Null);
                 continue;
             }
