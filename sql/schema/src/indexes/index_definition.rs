@@ -37,6 +37,8 @@ pub(crate) struct IndexDefinition {
     pub exclusion: Option<Exclusion>,
     pub bucket_count: Option<u32>,
     pub options: Parameters,
+    /// Whether it is copied from another index, as for LIKE or a partition.
+    pub is_copy: bool,
 }
 
 /// A key column or expression.
@@ -160,6 +162,7 @@ impl IndexDefinition {
             exclusion: index.exclusion.clone(),
             bucket_count: index.bucket_count,
             options: index.options.clone(),
+            is_copy: true,
         })
     }
 

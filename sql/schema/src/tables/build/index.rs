@@ -76,7 +76,7 @@ impl TableBuilder<'_> {
 
         let (columns, suffix) = match &index.exclusion {
             _ if is_primary => (String::new(), "pkey"),
-            Some(exclusion) if !exclusion.is_temporal_key => (self.column_labels(&index), "excl"),
+            Some(exclusion) if !exclusion.is_temporal_key || definition.is_copy => (self.column_labels(&index), "excl"),
             _ => (self.column_labels(&index), if index.constraint { "key" } else { "idx" }),
         };
         let is_free = |name: &String| {
