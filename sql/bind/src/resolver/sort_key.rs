@@ -1,7 +1,8 @@
 //! The direction of a sort key, and its operator after USING.
 //!
-//! Only the `<` and `>` members of btree operator families can sort. Users cannot create families, so all are built in.
+//! Only the `<` and `>` members of btree operator families can sort. Those of user-defined families are refused.
 
+use sql_catalog::IndexMethod;
 use sql_catalog::definition::{NodeId, SortFamily, SortKey};
 use sql_error::{SqlError, code};
 use sql_parser::sort_key_parts;
@@ -9,7 +10,7 @@ use sql_types::{PgType, Type};
 use sqlparser::ast;
 
 use super::{Resolver, Value, opaque};
-use crate::errors::Result;
+use crate::errors::{Result, refuse_any};
 use crate::tree::Expr;
 
 impl<'a> Resolver<'a> {
@@ -42,7 +43,9 @@ impl<'a> Resolver<'a> {
         self.require_types()?;
         let ty = if ty.base == PgType::Unknown { PgType::Text.into() } else { ty.clone() };
 
-        if self.user_operator(qualifier, symbol, &[&ty, &ty])?.is_none() {
+        if let Some(operator) = self.user_operator(qualifier, symbol, &[&ty, &ty])? {
+            refuse_any(&[(self.is_ordering_member(operator.id), "sorting by a user-defined operator family")])?;
+        } else {
             let operand = opaque(0, Vec::new(), ty.clone());
             self.exprs.operator(symbol, operand.clone(), operand)?;
 
@@ -59,5 +62,14 @@ impl<'a> Resolver<'a> {
         let message = format!("operator {symbol} is not a valid ordering operator");
         let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
         Err(SqlError::new(code::WRONG_OBJECT_TYPE, message).hint(hint))
+    }
+
+    /// Whether an operator is the `<` or the `>` of a user-defined btree family.
+    fn is_ordering_member(&self, operator: u32) -> bool {
+        let context = self.context.to_owned();
+        let groups = context.operator_groups().filter(|group| group.method == IndexMethod::Btree);
+        let members =
+            Vec::from_iter(groups.flat_map(|group| &group.members).filter(|member| member.object == operator));
+        members.iter().any(|member| member.slot.is_operator && matches!(member.slot.number, 1 | 5))
     }
 }
