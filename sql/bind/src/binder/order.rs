@@ -112,24 +112,24 @@ impl Binder<'_> {
 
     pub(super) fn ordering(&mut self, tree: &Tree, query: &def::Query, outputs: &mut [Output]) -> Result<Ordering> {
         let mut places = Vec::new();
-        let mut lower = |key: Key, family: Option<SortFamily>, is_sorted: bool| {
+        let mut lower = |key: Key, family: Option<SortFamily>| {
             let (key, place) = self.key_expr(tree, key, outputs)?;
             places.push(place.or_else(|| outputs.iter().position(|output| is_same_key(&output.expr, &key))));
             if family.is_none() {
                 check_comparable(&key.ty, "ordering")?;
             }
-            Ok(if is_sorted { self.guard_xmin_order(key) } else { key })
+            // DISTINCT ON alone needs only equality. With ORDER BY, its keys must stay equal to the sort keys.
+            Ok(if query.order_by.is_empty() { key } else { self.guard_xmin_order(key) })
         };
 
         let mut ordering = Ordering::default();
         for key in &query.order_by {
             ordering.families.extend(key.family.map(|family| (ordering.keys.len(), family)));
-            ordering.keys.push((lower(key.key, key.family, true)?, sort_key(0, key)));
+            ordering.keys.push((lower(key.key, key.family)?, sort_key(0, key)));
         }
         if let Body::Select(select) = &query.body {
             ordering.is_distinct = select.is_distinct;
-            ordering.distinct_on =
-                select.distinct_on.iter().map(|key| lower(*key, None, false)).collect::<Result<_>>()?;
+            ordering.distinct_on = select.distinct_on.iter().map(|key| lower(*key, None)).collect::<Result<_>>()?;
         }
         Ok(Ordering { places, ..ordering })
     }

@@ -38,6 +38,7 @@ fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
             "SELECT x FROM t WHERE xmin::text::bigint - 3 > 0",
             "SELECT x FROM t WHERE xmin::text::bigint > ALL (ARRAY[3, 4])",
             "SELECT x FROM t ORDER BY xmin::text::bigint",
+            "SELECT DISTINCT ON (xmin::text) x FROM t ORDER BY xmin::text",
             "SELECT max(n) FROM (SELECT 1 AS n UNION SELECT y::text::bigint FROM v) s",
             "SELECT age((SELECT xmin FROM t))",
             "SELECT age(coalesce(xmin, x)) FROM t",
