@@ -56,7 +56,7 @@ impl ObjectId {
         match self.class {
             "pg_attrdef" => shown_columns(table)
                 .find(|column| default_id(table.id, column.id) == id)
-                .filter(|column| has_default(column) || column.generated.is_some())
+                .filter(|column| has_default(column))
                 .map(|column| Part::Default(column.id)),
             "pg_constraint" => constraint_name(table, id).map(|_| Part::Constraint(id)),
             "pg_trigger" => table.triggers.iter().any(|own| own.id == id).then_some(Part::Trigger(id)),

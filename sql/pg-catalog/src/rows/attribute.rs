@@ -58,7 +58,7 @@ impl<'a> Attribute<'a> {
         let is_current = version >= PostgresVersion::V18;
         Attribute {
             not_null: column.has_not_null() && (is_current || !column.not_null.has_qualifiers()),
-            has_default: has_default(column) || column.generated.is_some(),
+            has_default: has_default(column),
             generated: match column.generated {
                 Some(_) if column.is_computed_on_read && is_current => "v",
                 Some(_) => "s",
@@ -78,10 +78,10 @@ impl<'a> Attribute<'a> {
     }
 }
 
-/// Whether PostgreSQL would show a default: an identity column's sequence is not one. A hidden region column's
-/// default is left out, because PostgreSQL could not restore it.
+/// Whether `pg_attrdef` has a row: a generation expression counts, an identity's sequence does not. A hidden region
+/// column's default is left out, because PostgreSQL could not restore it.
 pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
-    column.default.is_some() && column.identity.is_none() && !column.hidden
+    column.generated.is_some() || (column.default.is_some() && column.identity.is_none() && !column.hidden)
 }
 
 const ATTRIBUTE_COLUMNS: [&str; 24] = [

@@ -23,11 +23,13 @@ pub(super) fn rows(record: &EventRecord, before: &Context, gone: &[ObjectAddress
         }
     }
 
-    // The graph has no edges from NOT NULL constraints to their columns.
-    dependent.extend(gone.iter().filter_map(|object| {
-        let Part::Column(column) = object.part else { return None };
-        Some(ObjectAddress::new(object.descriptor, Part::Constraint(NotNullConstraint::oid(object.descriptor, column))))
-    }));
+    // The graph has no edges to a column from its NOT NULL constraint or its generation expression.
+    for &ObjectAddress { descriptor, part } in gone {
+        if let Part::Column(column) = part {
+            let parts = [Part::Constraint(NotNullConstraint::oid(descriptor, column)), Part::Default(column)];
+            dependent.extend(parts.map(|part| ObjectAddress::new(descriptor, part)));
+        }
+    }
 
     let mut rows = Vec::new();
     for object in gone {
