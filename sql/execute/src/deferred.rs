@@ -34,6 +34,8 @@ pub(crate) struct Subject {
 pub(crate) enum Check {
     /// A row was written that refers to this key, which was not there or not looked up.
     Reference,
+    /// A row was written with these values, of which MATCH FULL does not allow only some to be NULL.
+    PartialKey,
     /// This key went.
     Removal,
     /// This key went under RESTRICT. The check is never deferred, and a new row with the same key does not satisfy it.

@@ -138,7 +138,8 @@ fn repeated_searches<'a>(running: &'a Running, events: &'a [Event]) -> Vec<(Fore
                     searches.entry((removal.table, removal.constraint)).or_default().push(keys_of(keys));
                 }
                 for (subject, keys) in &batch.checks {
-                    if subject.check != Check::Reference && !is_deferred(running, *subject) {
+                    if !matches!(subject.check, Check::Reference | Check::PartialKey) && !is_deferred(running, *subject)
+                    {
                         searches.entry((subject.table, subject.constraint)).or_default().push(keys_of(keys));
                     }
                 }
@@ -207,7 +208,7 @@ async fn process_batch(
                         return Err(retry.unwrap_or_else(|| error.retrying(sql_error::RetryScope::Statement)));
                     }
                     Check::Reference | Check::Removal => pending.keep_failed(subject, &events[at..]),
-                    Check::Restriction | Check::Exclusion => first = Some((events[at].0, error)),
+                    Check::PartialKey | Check::Restriction | Check::Exclusion => first = Some((events[at].0, error)),
                 }
             }
         }
@@ -367,6 +368,10 @@ async fn first_violation(
         let is_subject = |key: &&ForeignKeyDescriptor| key.id == subject.constraint && !key.not_enforced;
         let Some(key) = table.foreign_keys.iter().find(is_subject) else { return Ok(None) };
         let key = ForeignKey::new(&running.catalog, table, key)?;
+        if subject.check == Check::PartialKey {
+            let remaining = Box::pin(key.first_remaining(running, table, values)).await?;
+            return Ok(remaining.map(|at| (at, key.partial_key_error())));
+        }
         let violated = key.first_violated(running, subject.check, values).await?;
         return Ok(violated.map(|at| (at, key.violation(running.functions(), subject.check, values[at]))));
     }

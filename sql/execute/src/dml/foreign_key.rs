@@ -178,13 +178,23 @@ impl<'c> ForeignKey<'c> {
     }
 
     fn key_of_values(&self, running: &Running, values: Row) -> Result<Option<Row>, SqlError> {
-        match values.iter().filter(|value| value.is_null()).count() {
-            0 => self.conversion.compared(KeySide::Referencing, values, &running.view.types).map(Some),
-            nulls if nulls == self.positions.len() || !self.descriptor.is_match_full => Ok(None),
-            _ => Err(self
-                .error(self.on_writing())
-                .detail("MATCH FULL does not allow mixing of null and nonnull key values.")),
+        if self.is_partial(values.iter()) {
+            return Err(self.partial_key_error());
         }
+        if values.iter().any(Datum::is_null) {
+            return Ok(None);
+        }
+        self.conversion.compared(KeySide::Referencing, values, &running.view.types).map(Some)
+    }
+
+    /// Whether these referencing values violate MATCH FULL.
+    fn is_partial<'v>(&self, values: impl Iterator<Item = &'v Datum>) -> bool {
+        self.descriptor.is_match_full
+            && (1..self.positions.len()).contains(&values.filter(|value| value.is_null()).count())
+    }
+
+    pub(super) fn partial_key_error(&self) -> SqlError {
+        self.error(self.on_writing()).detail("MATCH FULL does not allow mixing of null and nonnull key values.")
     }
 
     /// Equal values may convert to different keys, as `citext` does to `text`.
@@ -351,9 +361,17 @@ impl<'c> KeyEvents<'c> {
     /// Notes the keys that a row has come to refer to.
     pub fn note_references(&self, old: Option<&[Datum]>, new: &[Datum], pending: &mut Pending) -> Result<(), SqlError> {
         for key in &self.outgoing {
-            if old.is_none_or(|old| key.changes_reference(old, new) && !key.narrows_period(old, new))
-                && let Some(values) = key.key_of(self.running, new)?
+            if old.is_some_and(|old| !key.changes_reference(old, new) || key.narrows_period(old, new)) {
+                continue;
+            }
+
+            // Under a deferred constraint, the row may get the rest of its key before the commit.
+            if key.is_partial(key.positions.iter().map(|at| &new[*at]))
+                && self.running.deferred.is_deferred(key.descriptor.id, key.descriptor.deferrability)
             {
+                let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::PartialKey };
+                pending.check_later(subject, values_at(new, &key.positions))?;
+            } else if let Some(values) = key.key_of(self.running, new)? {
                 refuse_restricted_deferral(self.running, key.descriptor)?;
                 key.require_for_reference(self.running)?;
                 let subject = Subject { table: key.table.id, constraint: key.descriptor.id, check: Check::Reference };

@@ -2,7 +2,7 @@
 //!
 //! The reads are not verified at the commit. A table lock or a fixed snapshot keeps them valid.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -65,6 +65,25 @@ impl ForeignKey<'_> {
             !is_found && seen.insert(packed(row))
         });
         self.violations_of(running, rows).await?.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
+    /// The position of the first of these partly NULL keys that a row of its `table` still has. It scans the table.
+    pub(in crate::dml) async fn first_remaining(
+        &self,
+        running: &Running,
+        table: &Arc<Table>,
+        keys: &[&Row],
+    ) -> Result<Option<usize>, SqlError> {
+        let positions = BTreeMap::from_iter(keys.iter().enumerate().rev().map(|(at, key)| (packed(key), at)));
+        let plan = plan_validation(&self.queries(running, table))?;
+
+        let mut first = None;
+        let mut rows = CheckRows::new(&plan, running, ReadKind::Unverified);
+        while let Some(page) = rows.next(PAGE_ROWS).await? {
+            let found = page.iter().filter_map(|row| positions.get(&packed(&row[..self.positions.len()])).copied());
+            first = found.chain(first).min();
+        }
+        Ok(first)
     }
 }
 
