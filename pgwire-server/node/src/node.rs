@@ -364,10 +364,8 @@ impl StartingNode {
         shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
         self.options.trace_collector.into_iter().for_each(|collector| collector.export(&shared.sql, &self.http));
         shared.sql.set_cluster_id(kv.cluster_id());
-        shared.sql.set_access_rules(shared.access.rules().listed());
+        reload::connect(&shared.sql, self.options.reload_requests, Arc::clone(&shared.access), &connections);
         sql_port.open(Arc::clone(&shared));
-        let reloads = reload::forward(shared.sql.clone(), self.options.reload_requests, Arc::clone(&shared.access));
-        drop(connections.spawn("pg_reload_conf", reloads));
         let kv = Arc::new(kv);
         let (monitor, key) = (Arc::clone(&http_state.monitor), self.options.store.key);
         let history = http::history_file::keep(monitor, kv.admin(), self.options.data, key, self.clients.clone());

@@ -89,12 +89,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             let style = arguments.get(1).and_then(Datum::as_i64).map_or(style, Style::Pretty);
             view.and_then(|view| printer.view(view, style))
         }
-        // The only rules are those of views, which have their view's OID.
-        PrintFunction::Rule => context.catalog.table(id).and_then(|view| {
-            let name = table_name(context, view, style);
-            let query = printer.view(view, style)?;
-            Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
-        }),
+        PrintFunction::Rule => rule(context, id, style),
     }))
 }
 
@@ -113,6 +108,13 @@ fn checked_expression(
 fn row(function: PrintFunction, values: Vec<Datum>) -> Result<Datum, SqlError> {
     let field = |(name, ty): &(&str, PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
     Datum::record(function.columns().unwrap_or_default().iter().map(field).collect(), values)
+}
+
+/// The only rules are those of views, which have their view's OID.
+fn rule(context: &Context, id: u32, style: Style) -> Option<String> {
+    let view = context.catalog.table(id)?;
+    let (name, query) = (table_name(context, view, style), Printer(context).view(view, style)?);
+    Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
 }
 
 fn statistics_expressions(context: &Context, id: u32) -> Datum {

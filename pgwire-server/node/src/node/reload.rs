@@ -26,8 +26,14 @@ pub(super) fn start(requests: Arc<Notify>, access: Arc<Access>, metrics: Arc<Met
     }));
 }
 
+/// Gives the SQL layer the access rules, and starts [`forward`].
+pub(super) fn connect(sql: &SqlNode, requests: Arc<Notify>, access: Arc<Access>, tasks: &Tasks) {
+    sql.set_access_rules(access.rules().listed());
+    drop(tasks.spawn("pg_reload_conf", forward(sql.clone(), requests, access)));
+}
+
 /// Turns calls of `pg_reload_conf()` into requests, and reports each reload to the SQL layer.
-pub(super) async fn forward(sql: SqlNode, requests: Arc<Notify>, access: Arc<Access>) {
+async fn forward(sql: SqlNode, requests: Arc<Notify>, access: Arc<Access>) {
     loop {
         tokio::select! {
             biased;
