@@ -437,6 +437,11 @@ impl Resolved {
             return Ok(Datum::Null);
         }
         let all = [&arguments[..last], arguments[last].elements()].concat();
+        if all.len() + 1 < self.overload.args.len() {
+            let message = format!("too few arguments for function {}", self.name);
+            return Err(SqlError::new(sql_error::code::UNDEFINED_FUNCTION, message));
+        }
+
         let (mut types, mut typmods) = (self.types[..last].to_vec(), self.typmods[..last].to_vec());
         types.resize(all.len(), self.types[last].element().unwrap_or(PgType::Text));
         typmods.resize(all.len(), self.typmods[last]);
