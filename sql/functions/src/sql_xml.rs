@@ -78,14 +78,20 @@ fn concatenate(_: &Call<'_>, a: &[Datum]) -> Result {
     of_markup(all)
 }
 
+/// The parser escapes names, but a direct call of the function can pass any text.
+fn checked_name(name: &str) -> Result<&str> {
+    if xml::is_name(name) { Ok(name) } else { Err(SqlError::new("42602", "invalid XML name")) }
+}
+
 /// The arguments are the element's name, the names of its attributes, their values, and the content.
 fn element(call: &Call<'_>, a: &[Datum]) -> Result {
-    let name = text(&a[0]);
+    let name = checked_name(text(&a[0]))?;
     let mut values = a[2..].iter().zip(&call.types[2..]);
 
     let mut out = format!("<{name}");
     for (attribute, (value, ty)) in text(&a[1]).split_terminator(' ').zip(&mut values) {
         if !value.is_null() {
+            let attribute = checked_name(attribute)?;
             out += &format!(" {attribute}=\"{}\"", attribute_value(&map_value(value, *ty, false, call.settings())?));
         }
     }
@@ -101,6 +107,7 @@ fn forest(call: &Call<'_>, a: &[Datum]) -> Result {
     let mut out = String::new();
     for (name, (value, ty)) in text(&a[0]).split_terminator(' ').zip(a[1..].iter().zip(&call.types[1..])) {
         if !value.is_null() {
+            let name = checked_name(name)?;
             out += &format!("<{name}>{}</{name}>", map_value(value, *ty, true, call.settings())?);
         }
     }
@@ -108,7 +115,7 @@ fn forest(call: &Call<'_>, a: &[Datum]) -> Result {
 }
 
 fn instruction(call: &Call<'_>, a: &[Datum]) -> Result {
-    let (target, message) = (text(&a[0]), "invalid XML processing instruction");
+    let (target, message) = (checked_name(text(&a[0]))?, "invalid XML processing instruction");
     if target.eq_ignore_ascii_case("xml") {
         let detail = format!("XML processing instruction target name cannot be \"{target}\".");
         return Err(SqlError::syntax(message).detail(detail));
@@ -137,7 +144,13 @@ fn root(_: &Call<'_>, a: &[Datum]) -> Result {
         "NO VALUE" => None,
         _ => before.standalone,
     };
-    of_markup(format!("{}{content}", Declaration { version: a[1].as_str(), standalone }))
+
+    // A declaration that cannot be read back would make the value, and any dump of it, invalid.
+    let declaration = Declaration { version: a[1].as_str(), standalone }.to_string();
+    if !Declaration::split(&declaration).1.is_empty() {
+        return Err(SqlError::unsupported("an XML version other than 1.x"));
+    }
+    of_markup(declaration + content)
 }
 
 /// The last argument is a NULL of the result type. A value that is too long for it is an error.

@@ -16,7 +16,7 @@ use crate::input::utf8;
 use crate::{Encoding, PgType, Special, TextStyle, TypeSettings};
 
 pub use document::{Document, Node, NodeKind};
-pub use names::{escape_name, unescape_name};
+pub use names::{escape_name, is_name, unescape_name};
 
 /// Parses a document into a tree.
 ///

@@ -2,6 +2,7 @@
 //!
 //! Source: ISO/IEC 9075-14 (SQL/XML), sections 9.1 and 9.3.
 
+use sql_error::checkpoint;
 use xmlparser::XmlCharExt;
 
 /// The XML name of an identifier. `escapes_fully` also escapes all colons and a leading `xml`.
@@ -24,6 +25,11 @@ pub fn escape_name(identifier: &str, escapes_fully: bool) -> String {
         }
     }
     name
+}
+
+/// Whether a text is an XML name.
+pub fn is_name(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_xml_name_start()) && checkpoint::each(text.chars()).all(|c| c.is_xml_name())
 }
 
 /// The identifier whose XML name this is.
