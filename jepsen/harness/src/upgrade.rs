@@ -68,6 +68,8 @@ const GATED_BY_6: &[&str] = &[
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE TABLE collations (chosen regcollation)",
     "CREATE VIEW any_one AS SELECT any_value(1)",
+    "CREATE VIEW binary_match AS SELECT 'a'::bytea LIKE ANY (ARRAY['a'::bytea])",
+    "CREATE TABLE spots (p point); CREATE PROCEDURE shift_spots() BEGIN ATOMIC UPDATE spots SET p[0] = 1; END",
     "CREATE VIEW markup AS SELECT xmlelement(NAME a)",
     "CREATE TABLE merged (n int); CREATE VIEW merged_view AS SELECT n FROM merged;
      CREATE PROCEDURE clear_merged() BEGIN ATOMIC

@@ -223,7 +223,9 @@ fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
         }
         NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => !VERSION_5.has_call(name, &given),
         NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
-        NodeKind::Operator { symbol, .. } => symbol.ends_with("~~") && given.contains(&PgType::Bytea),
+        NodeKind::Operator { symbol, .. } | NodeKind::Any(symbol) | NodeKind::All(symbol) => {
+            symbol.ends_with("~~") && given.iter().any(|ty| ty.element().unwrap_or(*ty) == PgType::Bytea)
+        }
         NodeKind::Cast => given.iter().any(|from| {
             [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)
         }),
