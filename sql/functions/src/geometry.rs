@@ -157,12 +157,17 @@ fn with_part(_: &Call<'_>, a: &[Datum]) -> Result {
 
 /// Points are complex numbers to these: multiplying turns and scales around the origin.
 fn transformations(r: &mut Registry) {
+    fn overflow() -> SqlError {
+        SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
+    }
     fn moved(a: &[Datum], radius_by: f64, change: fn(Point, Point) -> Point) -> Result {
         let (before, by) = (figure(&a[0])?, point(&a[1])?);
         let points: Vec<Point> = before.points().iter().map(|point| change(*point, by)).collect();
         let are_finite = |points: &[Point]| points.iter().all(|point| point.x.is_finite() && point.y.is_finite());
-        if !are_finite(&points) && are_finite(before.points()) && are_finite(&[by]) {
-            return Err(SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
+        let radius = if let Figure::Circle(_, radius) = before { *radius } else { 0.0 };
+        let radius_overflows = radius.is_finite() && (radius * radius_by).is_infinite();
+        if (radius_overflows || (!are_finite(&points) && are_finite(before.points()))) && are_finite(&[by]) {
+            return Err(overflow());
         }
         give(match before {
             Figure::Box(_) => Figure::box_around(&points),
@@ -180,6 +185,7 @@ fn transformations(r: &mut Registry) {
         });
         r.strict("/", &[ty, POINT], ty, |_, a| match point(&a[1])? {
             Point { x: 0.0, y: 0.0 } => Err(division_by_zero()),
+            Point { x, y } if x.is_finite() && y.is_finite() && (x * x + y * y).is_infinite() => Err(overflow()),
             by => moved(a, by.x.hypot(by.y).recip(), |p, by| {
                 let square = by.x * by.x + by.y * by.y;
                 Point { x: (p.x * by.x + p.y * by.y) / square, y: (p.y * by.x - p.x * by.y) / square }
