@@ -21,12 +21,14 @@ use sql_types::{Datum, JsonKind, JsonbBuilder, PgType, Special, json_path};
 
 use super::jsonb::document;
 use super::registry::{Arg, Body, Call, Overload, Registry, Ret, Rows, elements};
-pub(super) use evaluate::{Evaluator, is_suppressible};
+pub(super) use evaluate::{Evaluator, Goal, is_suppressible};
 pub(super) use item::Item;
 
 pub(super) fn register(r: &mut Registry) {
-    r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| exists(&Query::run(call, a, Caller::Operator)?));
-    r.strict("@@", &[Jsonb, JsonPath], Bool, |call, a| matches(&Query::run(call, a, Caller::Operator)?));
+    r.strict("@?", &[Jsonb, JsonPath], Bool, |call, a| {
+        exists(&Query::run(call, a, Caller::Operator, Goal::Existence)?)
+    });
+    r.strict("@@", &[Jsonb, JsonPath], Bool, |call, a| matches(&Query::run(call, a, Caller::Operator, Goal::Items)?));
     functions::<false>(
         r,
         [
@@ -50,26 +52,26 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn functions<const USES_ZONE: bool>(r: &mut Registry, names: [&'static str; 5]) {
-    fn run<const USES_ZONE: bool>(call: &Call<'_>, a: &[Datum]) -> Result<Query, SqlError> {
-        Query::run(call, a, if USES_ZONE { Caller::FunctionWithZone } else { Caller::Function })
+    fn run<const USES_ZONE: bool>(call: &Call<'_>, a: &[Datum], goal: Goal) -> Result<Query, SqlError> {
+        Query::run(call, a, if USES_ZONE { Caller::FunctionWithZone } else { Caller::Function }, goal)
     }
 
     let [exists_name, match_name, first_name, array_name, set_name] = names;
     let values: [(&str, PgType, Body); 4] = [
-        (exists_name, Bool, |call, a| exists(&run::<USES_ZONE>(call, a)?)),
-        (match_name, Bool, |call, a| matches(&run::<USES_ZONE>(call, a)?)),
+        (exists_name, Bool, |call, a| exists(&run::<USES_ZONE>(call, a, Goal::Existence)?)),
+        (match_name, Bool, |call, a| matches(&run::<USES_ZONE>(call, a, Goal::Items)?)),
         (first_name, Jsonb, |call, a| {
-            Ok(run::<USES_ZONE>(call, a)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
+            Ok(run::<USES_ZONE>(call, a, Goal::Items)?.items()?.first().cloned().map_or(Datum::Null, Datum::Jsonb))
         }),
         (array_name, Jsonb, |call, a| {
             let mut out = JsonbBuilder::default();
             out.begin_array();
-            run::<USES_ZONE>(call, a)?.items()?.iter().for_each(|item| out.value(item.root()));
+            run::<USES_ZONE>(call, a, Goal::Items)?.items()?.iter().for_each(|item| out.value(item.root()));
             out.finish().map(Datum::Jsonb)
         }),
     ];
     let rows: Body<Rows> = |call, a| {
-        let items = run::<USES_ZONE>(call, a)?.items()?.iter().cloned().map(Datum::Jsonb).collect();
+        let items = run::<USES_ZONE>(call, a, Goal::Items)?.items()?.iter().cloned().map(Datum::Jsonb).collect();
         Ok(elements(Datum::array(Jsonb, items)))
     };
     let set_volatility = |overload: &mut Overload| {
@@ -106,7 +108,7 @@ struct Query {
 }
 
 impl Query {
-    fn run(call: &Call<'_>, a: &[Datum], caller: Caller) -> Result<Query, SqlError> {
+    fn run(call: &Call<'_>, a: &[Datum], caller: Caller, goal: Goal) -> Result<Query, SqlError> {
         let is_operator = caller == Caller::Operator;
         let Some(Special::JsonPath(path)) = a[1].as_special() else {
             return Err(SqlError::internal("a path is expected"));
@@ -125,7 +127,7 @@ impl Query {
             zone: (caller == Caller::FunctionWithZone).then(|| call.settings()),
             objects: Default::default(),
         };
-        let (items, error) = evaluator.run(&path.expression);
+        let (items, error) = evaluator.run(&path.expression, goal);
         let found = items.iter().map(|item| item.value().into()).collect();
         let is_silent = is_operator || a.get(3) == Some(&Datum::Bool(true));
         Ok(Query { found, error, is_lax: path.is_lax, is_silent })

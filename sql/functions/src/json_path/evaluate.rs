@@ -40,6 +40,14 @@ pub struct Evaluator<'a> {
     pub objects: Cell<i64>,
 }
 
+/// What the caller wants to know about a path's items.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Goal {
+    Items,
+    /// Only whether there are any.
+    Existence,
+}
+
 /// Where in a path an expression stands.
 #[derive(Clone, Copy)]
 struct Place<'a, 'b> {
@@ -62,11 +70,25 @@ fn children<'a>(item: &Item<'a>) -> Vec<Item<'a>> {
 
 impl<'a> Evaluator<'a> {
     /// The items that are found before an error, and that error.
-    pub fn run(&self, expression: &'a Expression) -> (Vec<Item<'a>>, Option<SqlError>) {
+    pub fn run(&self, expression: &'a Expression, goal: Goal) -> (Vec<Item<'a>>, Option<SqlError>) {
         let (mut items, root) = (Vec::new(), Item::Part(self.root));
-        let error =
-            self.collect(expression, Place { current: &root, last: 0, is_lenient: self.is_lax }, &mut items).err();
-        (items, error)
+        let place = Place { current: &root, last: 0, is_lenient: self.is_lax };
+        let outcome = match goal {
+            Goal::Items => self.collect(expression, place, &mut items),
+            Goal::Existence => self.probe(expression, place, &mut items),
+        };
+        (items, outcome.err())
+    }
+
+    /// Collects items for a test of existence. In a lax path, a final sign skips operands that are not numbers.
+    fn probe(&self, expression: &'a Expression, place: Place<'a, '_>, out: &mut Vec<Item<'a>>) -> Result<(), SqlError> {
+        match expression {
+            Expression::Signed(_, operand) if self.is_lax => {
+                out.extend(self.operands(operand, place)?.into_iter().find(|item| number_of(item).is_some()));
+                Ok(())
+            }
+            _ => self.collect(expression, place, out),
+        }
     }
 
     fn collect(
@@ -280,7 +302,7 @@ impl<'a> Evaluator<'a> {
                     Ok(if next == Some(!decisive) { so_far } else { next })
                 })
             }
-            Predicate::Exists(path) => match self.collect(path, place, &mut items) {
+            Predicate::Exists(path) => match self.probe(path, place, &mut items) {
                 Err(error) if !self.is_lax || items.is_empty() => Err(error),
                 _ => Ok(Some(!items.is_empty())),
             },

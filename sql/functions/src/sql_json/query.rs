@@ -9,7 +9,7 @@ use sql_types::sql_json::{Behavior, Construct, Output, PathFunction, Wrapper};
 use sql_types::{Datum, JsonKind, Jsonb, JsonbBuilder, JsonbRef, PgType, Special, Type, parse_text, to_text};
 
 use super::{Operands, Result};
-use crate::json_path::{Evaluator, Item, is_suppressible, parsed};
+use crate::json_path::{Evaluator, Goal, Item, is_suppressible, parsed};
 use crate::{json_records, jsonb};
 
 /// What all paths of one call share.
@@ -69,7 +69,7 @@ impl<'a> Context<'a> {
     }
 
     /// The items that a path finds before an error, and that error.
-    pub fn find<'v>(&'v self, path: &'v Path, root: JsonbRef<'v>) -> (Vec<Item<'v>>, Option<SqlError>) {
+    pub fn find<'v>(&'v self, path: &'v Path, root: JsonbRef<'v>, goal: Goal) -> (Vec<Item<'v>>, Option<SqlError>) {
         let evaluator = Evaluator {
             root,
             variables: Some(JsonbRef::NULL),
@@ -79,14 +79,14 @@ impl<'a> Context<'a> {
             zone: Some(self.operands.call.settings()),
             objects: Default::default(),
         };
-        evaluator.run(&path.expression)
+        evaluator.run(&path.expression, goal)
     }
 
     pub fn apply(&self, request: &Request<'_>, root: JsonbRef<'_>) -> Result<Datum> {
         let Request { function, path, output, .. } = *request;
         let is_test = function == PathFunction::Exists;
 
-        let outcome = match self.find(path, root) {
+        let outcome = match self.find(path, root, if is_test { Goal::Existence } else { Goal::Items }) {
             // A lax test ends at the first item.
             (items, Some(error)) if !is_test || !path.is_lax || items.is_empty() => Err(error),
             (items, _) if is_test => self.truth(!items.is_empty(), request),

@@ -10,7 +10,7 @@ use sql_types::{Datum, Field, JsonbRef};
 
 use super::query::{Context, Request, document};
 use super::{Operands, Result};
-use crate::json_path::is_suppressible;
+use crate::json_path::{Goal, is_suppressible};
 use crate::registry::Rows;
 
 /// A decoded `JSON_TABLE`.
@@ -91,7 +91,7 @@ impl Plan {
 
 impl Scan<'_> {
     fn add_rows(&mut self, plan: &Plan, root: JsonbRef<'_>) -> Result<()> {
-        let items: Vec<sql_types::Jsonb> = match self.context.find(&plan.path, root) {
+        let items: Vec<sql_types::Jsonb> = match self.context.find(&plan.path, root, Goal::Items) {
             (_, Some(error)) if self.reports_errors || !is_suppressible(&error) => return Err(error),
             (_, Some(_)) => Vec::new(),
             (items, None) => items.iter().map(|item| item.value().into()).collect(),
