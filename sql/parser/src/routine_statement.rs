@@ -67,6 +67,8 @@ pub enum AttributeValue {
 pub struct ParameterSyntax {
     /// `in`, `out`, `inout`, `variadic` or `table`.
     pub mode: &'static str,
+    /// The mode was written, rather than left to default.
+    pub has_mode: bool,
     pub name: Option<Ident>,
     pub ty: TypeSyntax,
     /// As a table would keep it.

@@ -94,7 +94,7 @@ impl Grammar<'_, '_> {
         }
 
         let types = left.into_iter().chain([self.type_syntax()?]);
-        Ok(types.map(|ty| ParameterSyntax { mode: "in", name: None, ty, default: None }).collect())
+        Ok(types.map(|ty| ParameterSyntax { mode: "in", has_mode: false, name: None, ty, default: None }).collect())
     }
 
     /// `[schema.]symbol`.

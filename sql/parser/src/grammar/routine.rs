@@ -62,10 +62,16 @@ impl Grammar<'_, '_> {
             && !self.at("double precision")
             && !matches!(self.peek_nth(1), "," | ")" | "default" | "=" | "(" | "[" | "." | "%" | "array" | "order");
         let name = has_name.then(|| self.label()).transpose()?;
-        let (mode, ty) = (mode.or_else(|| self.choose(MODES)).unwrap_or("in"), self.type_syntax()?);
+        let (mode, ty) = (mode.or_else(|| self.choose(MODES)), self.type_syntax()?);
         let default = (self.take("default") || self.take("=")).then(|| self.expression()).transpose()?;
         default.iter().try_for_each(check_kept)?;
-        Ok(ParameterSyntax { mode, name, ty, default: default.as_ref().map(Expr::to_string) })
+        Ok(ParameterSyntax {
+            mode: mode.unwrap_or("in"),
+            has_mode: mode.is_some(),
+            name,
+            ty,
+            default: default.as_ref().map(Expr::to_string),
+        })
     }
 
     /// See [`NewRoutine`].
@@ -78,6 +84,7 @@ impl Grammar<'_, '_> {
             parameters.extend(self.tuple(|grammar| {
                 Ok(ParameterSyntax {
                     mode: "table",
+                    has_mode: true,
                     name: Some(grammar.unreserved_word()?),
                     ty: grammar.type_syntax()?,
                     default: None,

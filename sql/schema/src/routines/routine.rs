@@ -227,6 +227,11 @@ pub(crate) fn routine_named(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Ar
                     && fits(written, true))
         })
     });
+    // A list with modes means the inputs alone.
+    let has_modes = named.parameters.iter().flatten().any(|one| one.has_mode);
+    if let Some(written) = written.as_ref().filter(|_| has_modes && found.len() > 1) {
+        found.retain(|routine| types(written, false) == types(&routine.parameters, false));
+    }
 
     let kind = match named.class {
         ObjectClass::Procedure => "procedure",
