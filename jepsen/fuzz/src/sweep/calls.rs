@@ -64,7 +64,7 @@ fn aggregates() -> Vec<Call> {
         "() WITHIN GROUP (ORDER BY v)",
         "(array_fill(0.5::float8, ARRAY[20000])) WITHIN GROUP (ORDER BY v)",
     ];
-    let others = [PgType::Bool, PgType::Bytea, PgType::Interval, PgType::NumMultirange];
+    let others = [PgType::Bool, PgType::Bytea, PgType::Interval, PgType::NumMultirange, PgType::Xml];
     let mut calls = Vec::new();
     for name in sql::aggregate_names() {
         for ty in POLYMORPHIC.into_iter().chain(others) {
