@@ -7,6 +7,7 @@ mod like;
 mod locality;
 mod not_null;
 mod partition_key;
+mod repeated_keys;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -92,6 +93,7 @@ impl TableBuilder<'_> {
         elements: &[TableElement],
         locality: Option<&LocalityClause>,
     ) -> Result<(), SqlError> {
+        let elements = &repeated_keys::without_repeated_keys(elements);
         let mut declared = BTreeSet::new();
         for element in elements {
             match element {
