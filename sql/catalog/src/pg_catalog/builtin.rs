@@ -24,7 +24,8 @@ const FILES: [(&str, &str); 15] = [
     ("pg_opclass", include_str!("builtin/pg_opclass.tsv")),
     ("pg_operator", include_str!("builtin/pg_operator.tsv")),
     ("pg_opfamily", include_str!("builtin/pg_opfamily.tsv")),
-    ("pg_proc", include_str!("builtin/pg_proc.tsv")),
+    // The second file is written by hand, since the OIDs of PL/pgSQL's handlers differ among builds of PostgreSQL.
+    ("pg_proc", concat!(include_str!("builtin/pg_proc.tsv"), include_str!("builtin/pg_proc_languages.tsv"))),
     ("pg_range", include_str!("builtin/pg_range.tsv")),
     ("pg_tablespace", include_str!("builtin/pg_tablespace.tsv")),
     ("pg_ts_template", include_str!("builtin/pg_ts_template.tsv")),
@@ -71,7 +72,11 @@ static SIGNATURES: LazyLock<BTreeMap<u32, Signature>> = LazyLock::new(|| {
         let oid = next().parse().expect("function_signatures.tsv starts each line with an OID");
         (oid, Signature { result: next(), arguments: next() })
     };
-    let files = [include_str!("builtin/function_signatures.tsv"), include_str!("builtin/function_signatures_18.tsv")];
+    let files = [
+        include_str!("builtin/function_signatures.tsv"),
+        include_str!("builtin/function_signatures_18.tsv"),
+        include_str!("builtin/function_signatures_languages.tsv"),
+    ];
     files.into_iter().flat_map(str::lines).map(read).collect()
 });
 
