@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sql_catalog::{RoutineDescriptor, RoutineVolatility};
 use sql_error::stack::level;
 use sql_functions::{Resolved, StringOrder, Volatility};
-use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
+use sql_types::{BinaryOperator, CastContext, Datum, PgType, Special, Type, json_path};
 
 use super::effect::Effect;
 use super::{ColumnId, Columns, Constraints, Rel};
@@ -55,12 +55,21 @@ fn is_same_constant(left: &Datum, right: &Datum) -> bool {
     match (left, right) {
         (Datum::Float4(left), Datum::Float4(right)) => left.to_bits() == right.to_bits(),
         (Datum::Float8(left), Datum::Float8(right)) => left.to_bits() == right.to_bits(),
-        _ if left != right => false,
+        _ if left != right => is_same_path(left, right),
         (Datum::Array(_), _) => left.elements().iter().zip(right.elements()).all(|(a, b)| is_same_constant(a, b)),
         // These hold floats in many shapes, whose signs their debug form shows.
         (Datum::Record(_) | Datum::Range(_) | Datum::Special(_), _) => format!("{left:?}") == format!("{right:?}"),
         _ => true,
     }
+}
+
+/// A JSON path keeps the text that it was written with, but a stored definition has the printed form.
+fn is_same_path(left: &Datum, right: &Datum) -> bool {
+    let printed = |value: &Datum| match value.as_special() {
+        Some(Special::JsonPath(text)) => json_path::parse(text).ok().map(|path| path.to_string()),
+        _ => None,
+    };
+    printed(left).is_some_and(|left| printed(right) == Some(left))
 }
 
 /// What an expression does with its arguments.
