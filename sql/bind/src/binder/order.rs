@@ -25,6 +25,8 @@ pub(super) struct Ordering {
     keys: Vec<(Expr, SortKey)>,
     /// The keys that do not have their type's default order, by position.
     families: Vec<(usize, SortFamily)>,
+    /// The positions of the keys that their family computes from an output, which DISTINCT allows.
+    derived: Vec<usize>,
     is_distinct: bool,
     distinct_on: Vec<Expr>,
     /// For each of the keys and then of those, the output that it is, if any.
@@ -143,6 +145,7 @@ impl Binder<'_> {
         before_limit: impl FnOnce(Rel) -> Rel,
         around: &def::Query,
     ) -> Result<Query> {
+        query.rel = self.apply_families(&mut ordering, query.rel, &mut query.outputs)?;
         let wrapped = self.collate_ordering(&mut ordering, &mut query.outputs)?;
         let mut query = self.sort_and_limit(tree, query, ordering, before_limit, around)?;
         for (place, ty) in wrapped {
@@ -151,19 +154,33 @@ impl Binder<'_> {
         Ok(query)
     }
 
+    /// Replaces the keys that have an operator family by values whose default order is the family's.
+    fn apply_families(&mut self, ordering: &mut Ordering, rel: Rel, outputs: &mut [Output]) -> Result<Rel> {
+        let mut computed = Computed::default();
+        for (place, family) in std::mem::take(&mut ordering.families) {
+            let mut written = ordering.keys[place].0.clone();
+            let is_output = outputs.iter().any(|output| is_same_key(&output.expr, &written));
+
+            // The key must come from the value that is returned, not from a second evaluation.
+            if is_output && written.is_volatile() {
+                let column = Expr::column(self.compute_apart(&mut computed, written.clone()), written.ty.clone());
+                let uses = outputs.iter_mut().map(|output| &mut output.expr).chain(ordering.exprs());
+                uses.filter(|own| is_same_key(own, &written)).for_each(|own| own.clone_from(&column));
+                written = column;
+            }
+
+            let key = self.exprs.in_family(written.clone(), Some(family))?;
+            ordering.derived.extend((is_output && key != written).then_some(place));
+            let unique = ordering.distinct_on.iter_mut().filter(|own| is_same_key(own, &written));
+            unique.for_each(|own| own.clone_from(&key));
+            ordering.keys[place].0 = key;
+        }
+        Ok(computed.over(rel))
+    }
+
     /// Replaces the keys that need it by sort keys. An output that DISTINCT compares, or that must not be computed a second
     /// time for its key, is paired with that key. Returns the positions and former types of those outputs.
     fn collate_ordering(&mut self, ordering: &mut Ordering, outputs: &mut [Output]) -> Result<Vec<(usize, Type)>> {
-        for (place, family) in &ordering.families {
-            let (value, _) = &mut ordering.keys[*place];
-            let written = std::mem::replace(value, self.exprs.in_family(value.clone(), Some(*family))?);
-            ordering
-                .distinct_on
-                .iter_mut()
-                .filter(|own| is_same_key(own, &written))
-                .for_each(|own| own.clone_from(value));
-        }
-
         let mut wrapped = Vec::new();
         for (place, Output { expr, .. }) in outputs.iter_mut().enumerate() {
             let is_shared = ordering.is_distinct || expr.traits != Traits::default();
@@ -191,8 +208,9 @@ impl Binder<'_> {
         around: &def::Query,
     ) -> Result<Query> {
         let (mut computed, mut keys) = (Computed::default(), Vec::<SortKey>::new());
-        for (expr, key) in ordering.keys {
-            if ordering.is_distinct && !outputs.iter().any(|output| output.expr == expr) {
+        for (place, (expr, key)) in ordering.keys.into_iter().enumerate() {
+            let is_output = ordering.derived.contains(&place) || outputs.iter().any(|output| output.expr == expr);
+            if ordering.is_distinct && !is_output {
                 return fail(
                     code::INVALID_COLUMN_REFERENCE,
                     "for SELECT DISTINCT, ORDER BY expressions must appear in select list",

@@ -116,9 +116,9 @@ impl ExprBuilder<'_> {
     /// Applies collations to an aggregate's ORDER BY and DISTINCT. The executor unwraps the arguments after those.
     pub(crate) fn collate_aggregate(&self, call: &mut AggregateCall) -> Result<()> {
         let arity = call.function.arity();
-        self.check_collations(&call.args[..arity])?;
-        if call.function.name == "mode" && self.is_nondeterministic(self.common_order(&call.args, Compared::Equality)?)
-        {
+        let values = &call.args[..arity];
+        self.check_collations(values)?;
+        if call.function.name == "mode" && self.is_nondeterministic(self.common_order(values, Compared::Equality)?) {
             return Err(nondeterministic("mode"));
         }
 
