@@ -220,7 +220,7 @@ impl Binder<'_> {
         let secondary = table.and_then(|table| {
             table.primary_constraint().filter(|index| {
                 index.is_secondary_primary
-                    && index.has_unique_keys()
+                    && index.deferrability.is_immediate()
                     && self.context.catalog.is_index_valid(table, index)
             })
         });
