@@ -2,13 +2,14 @@
 
 use sql_catalog::definition::{self as def, Call, NodeId, Tree};
 use sql_error::code;
-use sql_types::PgType;
+use sql_functions::{COLLATED, RECORD_IMAGE, SORT_KEY};
+use sql_types::{Datum, PgType};
 
 use super::Binder;
 use crate::errors::{Result, fail};
 use crate::expressions::aggregate::TypedAggregate;
 use crate::expressions::columns::Clause;
-use crate::tree::Expr;
+use crate::tree::{AggregateCall, Expr, Op, Rel};
 
 /// GROUPING gives a bit for each argument, in an integer.
 const GROUPING_ARGS_MAX: usize = 31;
@@ -23,6 +24,33 @@ impl Binder<'_> {
         let is_volatile = call.args.iter().chain(&call.filter).any(Expr::is_volatile);
         let column = self.intern(depth, |scope| &mut scope.aggregates, call, computed, is_volatile);
         self.exprs.aggregate_value(result, column)
+    }
+
+    /// Computes each volatile argument that also has a sort key in a column of `rel`, so that both have the same value.
+    pub(super) fn share_sorted_arguments(&mut self, mut rel: Rel, call: &mut AggregateCall) -> Rel {
+        let arity = call.function.arity().min(call.args.len());
+        let (args, keys) = call.args.split_at_mut(arity);
+
+        for arg in args.iter_mut().map(keyed_value).filter(|arg| arg.is_volatile()) {
+            let mut uses = Vec::from_iter(keys.iter_mut().map(keyed_value).filter(|key| **key == *arg));
+            if uses.is_empty() {
+                continue;
+            }
+
+            // It is not evaluated for the rows that the filter rejects.
+            let (mut value, ty) = (arg.clone(), arg.ty.clone());
+            if let Some(filter) = &mut call.filter {
+                let id = self.new_column(PgType::Bool);
+                rel = rel.map(vec![(id, std::mem::replace(filter, self.column(id)))]);
+                value = Expr::new(Op::Case, vec![filter.clone(), value, Expr::constant(Datum::Null, ty.clone())], ty);
+            }
+
+            let id = self.new_column(arg.ty.clone());
+            rel = rel.map(vec![(id, value)]);
+            uses.push(arg);
+            uses.into_iter().for_each(|own| *own = Expr::column(id, own.ty.clone()));
+        }
+        rel
     }
 
     /// `GROUPING(…)`.
@@ -47,5 +75,17 @@ impl Binder<'_> {
             return fail(code::GROUPING_ERROR, "aggregate function calls cannot be nested");
         }
         Ok(depth)
+    }
+}
+
+/// The value inside the calls that apply a collation or an operator family to it.
+fn keyed_value(expr: &mut Expr) -> &mut Expr {
+    let is_citext = |text: &Expr| matches!(text.op, Op::Cast(_)) && text.args[0].ty.base == PgType::Citext;
+    let name = if let Op::Call(function) = &expr.op { function.name } else { "" };
+
+    match name {
+        COLLATED | RECORD_IMAGE | SORT_KEY => &mut expr.args[0],
+        "lower" if is_citext(&expr.args[0]) => &mut expr.args[0].args[0],
+        _ => expr,
     }
 }

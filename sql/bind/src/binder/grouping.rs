@@ -260,7 +260,8 @@ impl Binder<'_> {
             let arms = (0..).zip(&sets).filter_map(arm).flatten().chain([integer(0)]);
             masks.push((id, Expr::new(Op::Case, arms.collect(), PgType::Int4)));
         }
-        let calls = std::mem::take(&mut self.scope().aggregates);
+        let mut calls = std::mem::take(&mut self.scope().aggregates);
+        let rel = calls.iter_mut().fold(rel, |rel, (_, call)| self.share_sorted_arguments(rel, call));
         let aggregate = Aggregate { keys: keys.ids(), sets: which.map(|which| (which, sets)), calls };
         Ok(keys.over(rel).then(Node::Aggregate(Box::new(aggregate))).map(masks))
     }
