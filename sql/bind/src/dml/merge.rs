@@ -238,7 +238,7 @@ fn share_update_triggers(actions: &mut [(MergeAction, Range<usize>)], binder: &B
         _ => None,
     }));
     let assigned = Vec::from_iter(updates.iter().flat_map(|rules| rules.assigned.iter().copied()));
-    updates.into_iter().try_for_each(|rules| rules.bind_triggers(Command::Update, &assigned, binder.context))
+    updates.into_iter().try_for_each(|rules| rules.bind_merge_triggers(assigned.clone(), binder.context))
 }
 
 /// The index of the action of the first clause that applies to a row. NULL for DO NOTHING, or if none applies.

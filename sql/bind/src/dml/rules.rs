@@ -45,6 +45,8 @@ pub struct BoundRules {
     pub check_options: Vec<BoundRowCheck>,
     /// The positions of the statement's target columns.
     pub assigned: Vec<usize>,
+    /// The positions of the columns that any UPDATE action of a MERGE sets, for UPDATE OF. Empty in other statements.
+    pub merge_assigned: Vec<usize>,
     /// The positions of the columns that determine a generated region, if any do.
     pub region_inputs: Option<Vec<usize>>,
     /// The positions of the columns in which each inserted row has a new random UUID.
@@ -87,6 +89,7 @@ impl BoundRules {
             old_row_policies: None,
             check_options: Vec::new(),
             assigned: Vec::new(),
+            merge_assigned: Vec::new(),
             region_inputs: None,
             random_columns: Vec::new(),
             hierarchy: None,
@@ -220,8 +223,18 @@ impl BoundRules {
         Ok(rules)
     }
 
+    /// Chooses the triggers of an UPDATE action again, by the columns that any action of its MERGE sets.
+    ///
+    /// # Errors
+    /// Those of binding their conditions.
+    pub fn bind_merge_triggers(&mut self, assigned: Vec<usize>, context: FunctionContext<'_>) -> Result<(), SqlError> {
+        self.bind_triggers(Command::Update, &assigned, context)?;
+        self.merge_assigned = assigned;
+        Ok(())
+    }
+
     /// Chooses the triggers for a command that sets these columns.
-    pub(super) fn bind_triggers(
+    fn bind_triggers(
         &mut self,
         command: Command,
         assigned: &[usize],

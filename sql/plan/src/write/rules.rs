@@ -59,6 +59,7 @@ impl RulesPlan {
             old_row_policies: bound.old_row_policies.map(row_check),
             check_options: bound.check_options.into_iter().map(row_check).collect(),
             assigned: bound.assigned,
+            merge_assigned: bound.merge_assigned,
             region_inputs: bound.region_inputs,
             random_columns: bound.random_columns,
             hierarchy: bound.hierarchy,

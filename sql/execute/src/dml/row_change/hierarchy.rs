@@ -44,7 +44,13 @@ impl RowChange {
         layout: &Arc<MemberLayout>,
     ) -> Result<RowChange, SqlError> {
         let assignments = self.assignments.as_ref().map(|set| set.renumbered(|position| layout.positions[&position]));
-        let BoundChange { assignments, rules } = BoundChange::bind(&layout.table, assignments, running.functions())?;
+        let BoundChange { assignments, mut rules } =
+            BoundChange::bind(&layout.table, assignments, running.functions())?;
+        if self.rules.merge_assigned.len() > self.rules.assigned.len() {
+            let assigned = self.rules.merge_assigned.iter().filter_map(|at| layout.positions.get(at).copied());
+            rules.bind_merge_triggers(assigned.collect(), running.functions())?;
+        }
+
         let is_read = |position| !self.rules.unread.iter().any(|at| layout.positions.get(at) == Some(&position));
         let mut change = RowChange::in_table(self.rules.for_member(rules, layout, true), assignments, is_read);
         change.locks_assigned_keys |= self.locks_assigned_keys;

@@ -40,6 +40,8 @@ pub struct RulesPlan {
     pub check_options: Vec<RowCheck>,
     /// The positions of the statement's target columns.
     pub assigned: Vec<usize>,
+    /// The positions of the columns that any UPDATE action of a MERGE sets, for UPDATE OF. Empty in other statements.
+    pub merge_assigned: Vec<usize>,
     /// The positions of the columns that determine a generated region, if any do.
     pub region_inputs: Option<Vec<usize>>,
     /// The positions of the columns in which each inserted row has a new random UUID.
