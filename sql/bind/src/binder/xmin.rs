@@ -83,7 +83,11 @@ impl Binder<'_> {
             }
             // Bit operators add an epoch to a 32-bit ID.
             Op::Call(_) => value.ty.base == PgType::Int8 && value.args.iter().all(|arg| arg.ty.base == PgType::Int8),
-            Op::Cast(_) | Op::Constrain(_) | Op::Coalesce | Op::Case | Op::Let | Op::Arithmetic(_) => true,
+            // The operand of a CASE is only tested, unless the result has its type, as with NULLIF.
+            Op::Let if value.args[0].ty.base != value.ty.base => {
+                return value.args.last().is_some_and(|result| level(|| self.is_xmin(result)));
+            }
+            Op::Cast(_) | Op::Constrain(_) | Op::Coalesce | Op::Case | Op::Let | Op::Arithmetic(_) | Op::Row => true,
             _ => false,
         };
         is_derived && value.args.iter().any(|arg| level(|| self.is_xmin(arg)))

@@ -37,6 +37,7 @@ fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
             "SELECT x FROM t WHERE xmin::text = txid_current()::text",
             "SELECT x FROM t WHERE xmin::text::bigint - 3 > 0",
             "SELECT x FROM t WHERE xmin::text::bigint > ALL (ARRAY[3, 4])",
+            "SELECT x FROM t WHERE (xmin::text::bigint, 1) > (3, 1)",
             "SELECT x FROM t ORDER BY xmin::text::bigint",
             "SELECT DISTINCT ON (xmin::text) x FROM t ORDER BY xmin::text",
             "SELECT max(n) FROM (SELECT 1 AS n UNION SELECT y::text::bigint FROM v) s",
@@ -51,6 +52,7 @@ fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
             "SELECT xmin, age(x), pg_current_snapshot() FROM t",
             "SELECT DISTINCT ON (xmin::text) x FROM t WHERE xmin::text = ANY (ARRAY['3']) IS NOT NULL",
             "SELECT xmin::text::bigint > 0, length(xmin::text) > 1 FROM t WHERE xmin::text::bigint <> 3",
+            "SELECT x FROM t ORDER BY CASE xmin::text WHEN '3' THEN 1 ELSE 2 END",
             "SELECT max(xmin::text::bigint) FROM t WHERE x = '4'",
         ] {
             run(&mut client, query).await.expect(query);
