@@ -142,7 +142,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("port", type=int)
     parser.add_argument("postgres_port", type=int)
-    parser.add_argument("--free-port", type=int, default=27200, help="the first of 2 free ports")
+    parser.add_argument("--free-port", type=int, default=27200, help="the first of 3 free ports")
     parser.add_argument("--rows", type=int, default=20_000, help="the rows to add to each table")
     parser.add_argument("--only", nargs="+", choices=names, default=names)
     arguments = parser.parse_args()

@@ -21,6 +21,11 @@ from servers import eventually, running
 SCRIPTS = Path(__file__).resolve().parent.parent / "applications"
 PREFIXES = Path(os.environ.get("MERIDIAN_DRIVERS", Path.home() / ".cache/meridian/drivers")) / "applications"
 TIMEOUT_SECONDS = 900
+# Unpacks packages and their missing dependencies into $0. Installing them would start their services.
+UNPACK_DEBIAN = """
+mkdir -p "$0/archives/partial"
+apt-get install -qq --download-only --reinstall --no-install-recommends -o Debug::NoLocking=1 -o Dir::Cache::archives="$0/archives" "$@"
+for archive in "$0"/archives/*.deb; do dpkg-deb -x "$archive" "$0"; done"""
 
 
 @dataclass
@@ -43,7 +48,8 @@ class Application:
 
     @property
     def search_path(self) -> str:
-        return f"{self.prefix}/bin:{self.prefix}/node_modules/.bin:{os.environ['PATH']}"
+        directories = [str(self.prefix / name) for name in ["bin", "node_modules/.bin", "usr/bin", "usr/sbin"]]
+        return ":".join([*directories, os.environ["PATH"]])
 
     def needs(self, key: str) -> list[str]:
         return " ".join(re.findall(f"^# {key}: (.*)", self.script.read_text(), re.MULTILINE)).split()
@@ -51,6 +57,8 @@ class Application:
     def install(self) -> None:
         prefix = str(self.prefix)
         commands = []
+        if packages := self.needs("apt"):
+            commands.append(["bash", "-ec", UNPACK_DEBIAN, prefix, *packages])
         if packages := self.needs("conda"):
             commands.append(["micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", *packages])
         if packages := self.needs("pip"):
@@ -82,6 +90,8 @@ class Application:
         (directory / "node_modules").symlink_to(self.prefix / "node_modules")
         environment = {
             "PATH": self.search_path,
+            "PREFIX": str(self.prefix),
+            "LD_LIBRARY_PATH": ":".join(map(str, self.prefix.glob("usr/lib/*-linux-gnu"))),
             "HOME": str(directory),
             "LC_ALL": "C.UTF-8",
             "BASH_ENV": str(SCRIPTS / "common"),
@@ -150,7 +160,7 @@ def main() -> None:
     server = parser.add_mutually_exclusive_group(required=True)
     server.add_argument("--meridian", help="the server's binary")
     server.add_argument("--server-port", type=int, help="use this local server, and replace its databases app_*")
-    parser.add_argument("--port", type=int, default=27200, help="the first of 8 free ports")
+    parser.add_argument("--port", type=int, default=27200, help="the first of 9 free ports")
     parser.add_argument("--only", nargs="+", choices=names, default=names)
     arguments = parser.parse_args()
 
