@@ -81,9 +81,11 @@ impl Binder<'_> {
 /// The value inside the calls that apply a collation or an operator family to it.
 fn keyed_value(expr: &mut Expr) -> &mut Expr {
     let is_citext = |text: &Expr| matches!(text.op, Op::Cast(_)) && text.args[0].ty.base == PgType::Citext;
+    let is_untyped = |row: &Expr| matches!(row.op, Op::Cast(_)) && row.ty.base == PgType::Record;
     let name = if let Op::Call(function) = &expr.op { function.name } else { "" };
 
     match name {
+        RECORD_IMAGE if is_untyped(&expr.args[0]) => &mut expr.args[0].args[0],
         COLLATED | RECORD_IMAGE | SORT_KEY => &mut expr.args[0],
         "lower" if is_citext(&expr.args[0]) => &mut expr.args[0].args[0],
         _ => expr,
