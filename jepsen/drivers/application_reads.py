@@ -16,7 +16,8 @@ from read_counts import REQUIRED_SHARE, Comparison, Server, Statement, connect
 from statement_recorder import Request, recording
 
 MAY_READ = re.compile(r"(\s|\(|--[^\n]*\n|/\*.*?\*/)*(select|with|update|delete|merge|insert\b.*\bselect)\b", re.IGNORECASE | re.DOTALL)
-READS_CATALOG = re.compile(r"\b(from|join)\s+\"?(pg_|information_schema)", re.IGNORECASE)
+# The catalog and transaction IDs differ between the servers.
+READS_SERVER = re.compile(r"\b(from|join)\s+\"?(pg_|information_schema)|\bpg_current_snapshot\b", re.IGNORECASE)
 # Only the number of rows is compared for a statement that may depend on the time, a sequence or an unspecified order.
 MAY_VARY = re.compile(r"\b(limit|fetch|insert|now|random|nextval|distinct on)\b|current_|_timestamp\(|_agg\(", re.IGNORECASE)
 LITERALS = re.compile(r"(('[^']*'|\$?\b\d[\d.]*)(, ?)?)+")
@@ -104,7 +105,7 @@ def prepare(postgres: psycopg.Connection, requests: list[Request], rows: int) ->
         named = words(request.sql)
         named = named.union(*(words(bodies[name]) for name in named & bodies.keys()))
         own = {table for name, table in tables if name in named}
-        if own and MAY_READ.match(request.sql) and not READS_CATALOG.search(request.sql):
+        if own and MAY_READ.match(request.sql) and not READS_SERVER.search(request.sql):
             statements.append(with_text_parameters(postgres, request))
             statements[-1].features = own
             statements[-1].compared_columns = 0 if MAY_VARY.search(request.sql) or named & routines.keys() else None
