@@ -67,20 +67,23 @@ impl ForeignKey<'_> {
         self.violations_of(running, rows).await?.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// The position of the first of these partly NULL keys that a row of its `table` still has. It scans the table.
+    /// The position of the first of these partly NULL keys whose NULLs a row of its `table` still has. It scans the table.
+    ///
+    /// The other values are not compared, because they can change without another check, as from 1.0 to 1.00.
     pub(in crate::dml) async fn first_remaining(
         &self,
         running: &Running,
         table: &Arc<Table>,
         keys: &[&Row],
     ) -> Result<Option<usize>, SqlError> {
-        let positions = BTreeMap::from_iter(keys.iter().enumerate().rev().map(|(at, key)| (packed(key), at)));
+        let nulls = |row: &Row| Vec::from_iter(row[..self.positions.len()].iter().map(Datum::is_null));
+        let positions = BTreeMap::from_iter(keys.iter().enumerate().rev().map(|(at, key)| (nulls(key), at)));
         let plan = plan_validation(&self.queries(running, table))?;
 
         let mut first = None;
         let mut rows = CheckRows::new(&plan, running, ReadKind::Unverified);
         while let Some(page) = rows.next(PAGE_ROWS).await? {
-            let found = page.iter().filter_map(|row| positions.get(&packed(&row[..self.positions.len()])).copied());
+            let found = page.iter().filter_map(|row| positions.get(&nulls(row)).copied());
             first = found.chain(first).min();
         }
         Ok(first)
