@@ -7,8 +7,9 @@ use sql_catalog::pg_catalog::Context;
 use sql_error::{SqlError, code};
 use sql_execute::KeptRows;
 use sql_parser::plpgsql::{NameConflict, Sql};
-use sql_parser::{Control, Statement};
+use sql_parser::{Control, Statement, StatementKind};
 use sql_types::{Datum, Type};
+use sqlparser::ast;
 
 use crate::body::{BYTES_PER_SOURCE_BYTE, Body, StatementPlan, parse_statements};
 use crate::frame::Frame;
@@ -78,6 +79,10 @@ pub(crate) async fn run_dynamic<H: Host>(
 
 /// Executes a query as a stable function would, and returns each of its rows as one record.
 pub(crate) async fn query_records<H: Host>(host: &mut H, text: &str) -> Result<KeptRows, SqlError> {
+    let hold = host.state().memory.hold(text.len() * BYTES_PER_SOURCE_BYTE)?;
+    parse_statements(text)?.iter().try_for_each(require_query)?;
+    drop(hold);
+
     host.apply_set_config()?;
     host.call_stack().push()?;
     let frame = Frame::new(NameConflict::UseColumn);
@@ -91,6 +96,15 @@ pub(crate) async fn query_records<H: Host>(host: &mut H, text: &str) -> Result<K
         records.push(vec![Datum::record(fields.clone(), row)?])?;
     }
     Ok(records)
+}
+
+/// A stable function may run utility statements, of which CALL, DO, EXECUTE and EXPLAIN ANALYZE can write.
+fn require_query(statement: &Statement) -> Result<(), SqlError> {
+    if matches!(**statement.kind, StatementKind::Sql(ast::Statement::Query(_))) {
+        return Ok(());
+    }
+    let message = format!("{} is not allowed in a non-volatile function", statement.kind.command());
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message))
 }
 
 async fn run_plan<H: Host>(
