@@ -3,7 +3,7 @@
 use sql_catalog::definition::{self as def, Call, NodeId, Tree};
 use sql_error::code;
 use sql_functions::{COLLATED, RECORD_IMAGE, SORT_KEY};
-use sql_types::{Datum, PgType};
+use sql_types::{Collation, Datum, PgType};
 
 use super::Binder;
 use crate::errors::{Result, fail};
@@ -32,6 +32,12 @@ impl Binder<'_> {
         let (args, keys) = call.args.split_at_mut(arity);
 
         for arg in args.iter_mut().map(keyed_value).filter(|arg| arg.is_volatile()) {
+            // A key after `USING ~<~` has the string from before its cast to the parameter's type.
+            let has_uncast_key = matches!(arg.op, Op::Cast(_))
+                && arg.ty.base == PgType::Text
+                && keys.iter_mut().any(|key| key.ty.collation == Collation::C && *keyed_value(key) == arg.args[0]);
+            let arg = if has_uncast_key { &mut arg.args[0] } else { arg };
+
             let mut uses = Vec::from_iter(keys.iter_mut().map(keyed_value).filter(|key| **key == *arg));
             if uses.is_empty() {
                 continue;
