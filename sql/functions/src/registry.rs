@@ -437,7 +437,9 @@ impl Resolved {
             return Ok(Datum::Null);
         }
         let all = [&arguments[..last], arguments[last].elements()].concat();
-        if all.len() + 1 < self.overload.args.len() {
+        // These declare a first argument only to refuse an empty list.
+        let takes_none = matches!(self.name, "concat" | "num_nulls" | "num_nonnulls");
+        if !takes_none && all.len() + 1 < self.overload.args.len() {
             let message = format!("too few arguments for function {}", self.name);
             return Err(SqlError::new(sql_error::code::UNDEFINED_FUNCTION, message));
         }
