@@ -130,7 +130,7 @@ impl Settings {
         // A name with a NUL is internal.
         let names = names.filter(|name| !name.starts_with('\0'));
         let is_derived = |name: &str| definition(name).is_some_and(|known| known.context == "internal");
-        names.filter(differs).filter(|name| !special::is_told(name) && !is_derived(name)).cloned().collect()
+        names.filter(differs).filter(|name| !definition::is_told(name) && !is_derived(name)).cloned().collect()
     }
 
     /// Changes a setting. One with a dot in its name is the client's own, and takes anything.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use sql_context::PostgresVersion;
 use sql_context::names::{generated_name, is_named};
 
-use super::{ColumnDescriptor, DomainDefinition, NotNullOptions, TableDescriptor};
+use super::{ColumnDescriptor, NotNullOptions, TableDescriptor};
 
 /// A NOT NULL constraint of a table.
 pub struct NotNullConstraint<'t> {
@@ -95,15 +95,6 @@ impl TableDescriptor {
     }
 }
 
-impl DomainDefinition {
-    /// The name of its NOT NULL constraint, if it has one.
-    pub fn not_null_constraint(&self, domain_name: &str) -> Option<String> {
-        let is_free = |name: &str| self.checks.iter().all(|check| check.name != name);
-        let stored = self.not_null_name.clone().filter(|name| is_free(name));
-        self.not_null.then(|| stored.unwrap_or_else(|| default_name(domain_name, "", is_free)))
-    }
-}
-
 impl NotNullConstraint<'_> {
     /// Above all allocated OIDs.
     pub const FIRST_OID: u32 = 1 << 30;
@@ -131,7 +122,7 @@ impl NotNullConstraint<'_> {
 }
 
 /// PostgreSQL's name `owner_column_not_null`, with a number appended until `accepts` agrees.
-fn default_name(owner: &str, column: &str, mut accepts: impl FnMut(&str) -> bool) -> String {
+pub(super) fn default_name(owner: &str, column: &str, mut accepts: impl FnMut(&str) -> bool) -> String {
     let labels = std::iter::once("not_null".to_owned()).chain((1..).map(|number| format!("not_null{number}")));
     labels
         .map(|label| generated_name(owner, column, &label))

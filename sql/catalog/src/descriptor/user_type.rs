@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::{Collation, EnumValue, Field, PgType, Subtype, Type, UserKind, UserType};
 
 use super::acl::Acl;
+use super::not_null::default_name;
 use super::{CheckDescriptor, NotNullConstraint, TablePart};
 use crate::definition::StoredDefinition;
 
@@ -134,6 +135,15 @@ pub struct DomainDefinition {
     /// Its own constraints, in which the value is called `VALUE`.
     #[serde(rename = "checks")]
     pub checks: Vec<CheckDescriptor>,
+}
+
+impl DomainDefinition {
+    /// The name of its NOT NULL constraint, if it has one.
+    pub fn not_null_constraint(&self, domain_name: &str) -> Option<String> {
+        let is_free = |name: &str| self.checks.iter().all(|check| check.name != name);
+        let stored = self.not_null_name.clone().filter(|name| is_free(name));
+        self.not_null.then(|| stored.unwrap_or_else(|| default_name(domain_name, "", is_free)))
+    }
 }
 
 impl TypeDescriptor {

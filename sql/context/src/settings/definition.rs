@@ -148,7 +148,7 @@ impl Definition {
     pub fn flags(&self) -> impl Iterator<Item = &'static str> + use<> {
         let flags = [
             ("EXPLAIN", self.is_about_planning()),
-            ("NO_RESET_ALL", super::special::is_told(self.name)),
+            ("NO_RESET_ALL", is_told(self.name)),
             ("NO_SHOW_ALL", UNLISTED.contains(&self.name)),
         ];
         flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag)
@@ -256,4 +256,17 @@ impl Definition {
     fn digits(&self, number: f64) -> String {
         if self.vartype == "integer" { (number as i64).to_string() } else { format_general(number, 6) }
     }
+}
+
+/// Whether a setting only tells what the session knows. Statements of their own change that.
+pub(super) fn is_told(name: &str) -> bool {
+    matches!(
+        name,
+        "role"
+            | "session_authorization"
+            | "transaction_isolation"
+            | "transaction_read_only"
+            | "transaction_deferrable"
+            | "transaction_priority"
+    )
 }

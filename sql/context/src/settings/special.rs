@@ -4,20 +4,8 @@ use sql_error::{SqlError, code};
 use sql_types::text_search::{configuration_name, configuration_oid};
 use sql_types::{DateOrder, DateStyle, Encoding, IntervalStyle, TextStyle, TimeZone};
 
+use super::definition::is_told;
 use super::{Definition, Settings};
-
-/// Whether a setting only tells what the session knows. Statements of their own change that.
-pub(super) fn is_told(name: &str) -> bool {
-    matches!(
-        name,
-        "role"
-            | "session_authorization"
-            | "transaction_isolation"
-            | "transaction_read_only"
-            | "transaction_deferrable"
-            | "transaction_priority"
-    )
-}
 
 /// Checks a value further and lets it take effect. Answers it as SHOW prints it.
 pub(super) fn apply(settings: &mut Settings, known: &Definition, mut value: String) -> Result<String, SqlError> {
