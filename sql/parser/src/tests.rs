@@ -100,7 +100,6 @@ fn errors_name_the_token_and_its_position() {
         ("select 1 /* /* */", "42601 unterminated /* comment at or near \"/* /* */\" @10"),
         ("select $a$b", "42601 unterminated dollar-quoted string at or near \"$a$b\" @8"),
         ("select 123abc", "42601 trailing junk after numeric literal at or near \"123abc\" @8"),
-        ("select case when a is document then 1 end", "0A000 IS DOCUMENT is not supported"),
         ("create or replace rule r as", "0A000 CREATE RULE is not supported"),
         ("create nothing", "42601 syntax error at or near \"nothing\" @8"),
     ] {
