@@ -363,7 +363,6 @@ impl StartingNode {
         let _ = http_state.node.set(NodeProbe::new(&kv, &shared));
         shared.sql.serve_diagnostics(http::diagnostics::handler(http_state.clone()));
         self.options.trace_collector.into_iter().for_each(|collector| collector.export(&shared.sql, &self.http));
-        shared.sql.set_cluster_id(kv.cluster_id());
         reload::connect(&shared.sql, self.options.reload_requests, Arc::clone(&shared.access), &connections);
         sql_port.open(Arc::clone(&shared));
         let kv = Arc::new(kv);
@@ -446,7 +445,9 @@ async fn start_sql(
         settings: settings.clone(),
     };
     let sql = failure::until_available(|| SqlNode::start(config()), failure::is_transient);
-    Ok((sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?, counts))
+    let sql = sql.await.map_err(|error| anyhow::anyhow!("the catalog cannot be read: {error}"))?;
+    sql.set_cluster_id(kv.cluster_id());
+    Ok((sql, counts))
 }
 
 /// `--defaults` applies only when a cluster is founded.
