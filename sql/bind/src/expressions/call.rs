@@ -202,9 +202,10 @@ impl ExprBuilder<'_> {
         let found = EFFECTS.into_iter().find(|(known, wanted, ..)| *known == name && fits(&given, wanted));
         let (_, wanted, result, effect) = found.ok_or_else(|| no_function(name, &given))?;
         if effect == Effect::QueryToXml {
-            // What a stored definition reads must be known without executing it.
-            if self.is_defining || self.views.is_defining {
-                return Err(SqlError::unsupported(format!("{name} in a stored definition")));
+            // A view's reader runs the query. Other definitions may be evaluated without a session.
+            let is_in_view = self.views.is_defining && !self.views.open.is_empty();
+            if (self.is_defining || self.views.is_defining) && !is_in_view {
+                return Err(SqlError::unsupported(format!("{name} in a stored definition other than a view")));
             }
             self.calls_routines = true;
         } else if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) =

@@ -9,7 +9,7 @@ use sql_catalog::definition::RangeKind;
 use sql_catalog::{Catalog, Command, EnabledRoles, PolicyDescriptor, Privileges, Table, ViewDefinition};
 use sql_context::SessionBase;
 
-use super::guards::calls_built_in;
+use super::guards::{calls_built_in, runs_query};
 use super::reader_id;
 
 /// A read that may show rows which were hidden from its role at the time.
@@ -129,7 +129,8 @@ impl AccessChange<'_> {
     /// Whether the roles and the routines that a definition may consult are unchanged.
     fn evaluates_as_before(&self, definition: &ViewDefinition) -> bool {
         let calls_routines = definition.routines.iter().any(|id| self.planned.routine(*id).is_some());
-        let asks_privileges = calls_built_in(&definition.query, |name| name.ends_with("_privilege"));
+        let asks_privileges =
+            calls_built_in(&definition.query, |name| name.ends_with("_privilege") || runs_query(name));
         let reads_catalogs = definition
             .query
             .resolved()

@@ -69,7 +69,8 @@ impl Guards {
     }
 
     fn add(&mut self, catalog: &Catalog, definition: &ViewDefinition, except: Option<u32>) {
-        self.calls_routines |= definition.routines.iter().any(|id| catalog.routine(*id).is_some());
+        self.calls_routines |= definition.routines.iter().any(|id| catalog.routine(*id).is_some())
+            || calls_built_in(&definition.query, runs_query);
 
         for id in definition.reads.iter().map(|read| read.table).filter(|id| Some(*id) != except) {
             if self.relations.insert(id)
@@ -89,7 +90,7 @@ fn plain_view(table: &Table) -> Option<&ViewDefinition> {
 fn depends_on_caller(catalog: &Catalog, view: &ViewDefinition) -> bool {
     let mut relations = view.reads.iter().filter_map(|read| catalog.table(read.table));
 
-    calls_built_in(&view.query, is_identity_function)
+    calls_built_in(&view.query, |name| is_identity_function(name) || runs_query(name))
         || view.routines.iter().filter_map(|id| catalog.routine(*id)).any(|routine| {
             routine.volatility != RoutineVolatility::Immutable || has_word(&routine.body, is_identity_function)
         })
@@ -107,6 +108,11 @@ pub(super) fn calls_built_in(query: &StoredDefinition, is_wanted: fn(&str) -> bo
 
 fn has_word(text: &str, is_wanted: fn(&str) -> bool) -> bool {
     text.to_lowercase().split(|character: char| !character.is_alphanumeric() && character != '_').any(is_wanted)
+}
+
+/// Like a routine, such a function reads relations that are known only when it runs.
+pub(super) fn runs_query(name: &str) -> bool {
+    matches!(name, "query_to_xml" | "table_to_xml")
 }
 
 fn is_identity_function(name: &str) -> bool {
