@@ -15,7 +15,7 @@ use super::{drivers, on_own_cluster};
 
 /// The percentage of all statements that must end alike. Raise it as compatibility grows. It is a little below the
 /// measured figure, because a statement that times out on a slow machine counts as a difference.
-const FLOOR_PERCENT: f64 = 83.5;
+const FLOOR_PERCENT: f64 = 86.5;
 
 /// `jepsen regress`
 #[derive(Clone, Debug, Args)]
