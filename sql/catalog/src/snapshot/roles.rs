@@ -302,6 +302,11 @@ impl EnabledRoles {
         (self.granted(object, |item| item.privileges) | implied) & object.kind.grantable()
     }
 
+    /// Whether it has MAINTAIN on a table other than by owning it.
+    pub fn is_granted_maintain(&self, table: Securable<'_>) -> bool {
+        self.has(MAINTAIN_OID) || self.granted(table, |item| item.privileges).has_any(Privileges::MAINTAIN)
+    }
+
     /// Those that it may grant.
     pub fn grantable_on(&self, object: Securable<'_>) -> Privileges {
         if self.has(object.owner) { object.kind.grantable() } else { self.granted(object, |item| item.grantable) }

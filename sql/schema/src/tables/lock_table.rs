@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_bind::{find_relation, name_parts};
-use sql_catalog::{LockMode, Privileges, Table};
+use sql_catalog::{EnabledRoles, LockMode, Privileges, Table};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Lock, LockTableMode};
 
@@ -20,7 +20,7 @@ pub async fn lock_tables(ddl: &mut Ddl<'_>, statement: &Lock) -> Result<CommandT
     for target in &statement.tables {
         let parts = name_parts(&target.name)?;
         let table = ddl.find_to_change(|catalog, view| find_relation(catalog, view, &parts)).await?;
-        ddl.roles().require(table.securable(), needed_for(mode))?;
+        require_lock(&ddl.roles(), &table, mode)?;
 
         let only = target.only.then_some(table.id);
         for table in with_bases(ddl, table, mode)? {
@@ -67,7 +67,7 @@ fn with_bases(ddl: &Ddl<'_>, table: Arc<Table>, mode: LockMode) -> Result<Vec<Ar
         let reads = view.view.iter().filter(|_| view.is_plain_view()).flat_map(|query| &query.reads);
         for base in reads.filter_map(|read| catalog.table(read.table)) {
             let reader = if view.has_option("security_invoker") { ddl.view().user().id } else { view.owner };
-            catalog.enabled_roles(reader, ddl.activity.database_id).require(base.securable(), needed_for(mode))?;
+            require_lock(&catalog.enabled_roles(reader, ddl.activity.database_id), base, mode)?;
             if all.iter().all(|known| known.id != base.id) {
                 all.push(base.clone());
             }
@@ -83,13 +83,14 @@ fn with_descendants(ddl: &Ddl<'_>, table: &Table) -> Vec<u32> {
     visible.map(|member| member.id).collect()
 }
 
-/// Any one of these will do.
-fn needed_for(mode: LockMode) -> Privileges {
-    Privileges::of_letters(match mode {
-        LockMode::AccessShare => "rm",
-        LockMode::RowExclusive => "awdDm",
-        _ => "wdDm",
-    })
+/// Any one of the mode's privileges will do. An owner cannot lose MAINTAIN, so only a grant of that counts.
+fn require_lock(roles: &EnabledRoles, table: &Table, mode: LockMode) -> Result<(), SqlError> {
+    let any = Privileges::of_letters(match mode {
+        LockMode::AccessShare => "r",
+        LockMode::RowExclusive => "awdD",
+        _ => "wdD",
+    });
+    if roles.is_granted_maintain(table.securable()) { Ok(()) } else { roles.require(table.securable(), any) }
 }
 
 fn mode_of(lock: &Lock) -> LockMode {
