@@ -52,7 +52,7 @@ pub async fn sweep(arguments: &SweepArguments) -> Result<()> {
             let outcome = match server.judge(&session(&[query(statement.as_bytes())])).await? {
                 Verdict::Answered(errors) => match errors.first() {
                     None => "succeeded",
-                    Some(error) if is_unresolved(error) => break,
+                    Some(error) if is_unresolved(call.name, error) => break,
                     Some(error) if error.starts_with("53200") => "out of memory",
                     Some(_) => "other errors",
                 },
@@ -74,7 +74,12 @@ pub async fn sweep(arguments: &SweepArguments) -> Result<()> {
 }
 
 /// Whether an error rejects the form of the call rather than its values.
-fn is_unresolved(error: &str) -> bool {
+fn is_unresolved(function: &str, error: &str) -> bool {
+    // These parse an argument as the name of a type.
+    if matches!(function, "pg_input_is_valid" | "to_regtypemod") && error.starts_with("42601") {
+        return false;
+    }
+
     let starts = ["42883", "42725", "42809", "42846", "42601 syntax error at"];
     starts.iter().any(|start| error.starts_with(*start))
         && !error.contains("function \"")
