@@ -111,7 +111,7 @@ pub struct Binder<'a> {
     pub has_inlined_subqueries: bool,
     /// The columns in the select lists of EXISTS. Under `strict_privileges` they need SELECT, although unread.
     pub(crate) discarded_columns: Columns,
-    /// See [`Tree::grouped_tables`].
+    /// See [`sql_catalog::definition::Tree::grouped_tables`].
     grouped_tables: BTreeSet<u32>,
     /// What an expression can name outside a query.
     owners: Vec<Owner>,

@@ -241,7 +241,8 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    /// A term with the columns of SEARCH and CYCLE. `names` are those of its own. See [`ExprBuilder::traverse`].
+    /// A term with the columns of SEARCH and CYCLE. `names` are those of its own. See
+    /// [`crate::ExprBuilder::traverse`].
     fn traversing(
         &mut self,
         tree: &Tree,

@@ -11,7 +11,7 @@ pub(crate) struct Rights {
     pub is_checked: bool,
     /// A client has just written the names. Those that the catalog keeps were checked when it got them.
     pub checks_names: bool,
-    /// See [`Binder::without_function_checks`].
+    /// See [`crate::Binder::without_function_checks`].
     pub checks_functions: bool,
     /// See [`crate::tree::RoutineCall::is_rechecked`].
     pub is_rechecked: bool,
