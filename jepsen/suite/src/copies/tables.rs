@@ -97,9 +97,23 @@ impl<'a> Original<'a> {
     }
 }
 
+/// Creates an empty database with the regions of the original, which a table with a locality needs.
+async fn create_scratch(client: &Client) -> Result<()> {
+    execute(client, &format!("CREATE DATABASE {SCRATCH}")).await?;
+
+    // The columns are the database, the region, and whether that is the primary one, which must come first.
+    let mut regions = rows(client, &format!("SHOW REGIONS FROM DATABASE {DATABASE}")).await?;
+    regions.sort_by_key(|row| row[2] != "t");
+    for row in regions {
+        let action = if row[2] == "t" { "SET PRIMARY" } else { "ADD" };
+        execute(client, &format!("ALTER DATABASE {SCRATCH} {action} REGION \"{}\"", row[1])).await?;
+    }
+    Ok(())
+}
+
 /// Returns the `skip_missing_*` options that the restore needed.
 async fn restore_into_scratch(client: &Client, tables: &str, collection: &str) -> Result<Vec<String>> {
-    execute(client, &format!("CREATE DATABASE {SCRATCH}")).await?;
+    create_scratch(client).await?;
 
     let mut sql = format!("RESTORE TABLE {tables} FROM LATEST IN {collection} WITH into_db = '{SCRATCH}'");
     let mut skips: Vec<String> = Vec::new();
