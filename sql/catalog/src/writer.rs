@@ -376,7 +376,7 @@ impl CatalogWriter {
         let is_awaited =
             update.objects.iter().any(|(id, new)| !new.iter().all(is_found_by_name) || newest.header(*id).is_some());
 
-        let news = manager.commit_version(transaction, (&newest, &self.catalog), update).await?;
+        let news = manager.commit_version(transaction, &newest, &self.catalog, update).await?;
         locks.forget();
         Ok(Committed { manager, news: Some(news), is_awaited })
     }

@@ -137,7 +137,7 @@ impl CatalogManager {
                     transaction.rollback().await;
                     return Ok(None);
                 };
-                self.commit_version(&transaction, (&newest, &newest), update).await.map(Some)
+                self.commit_version(&transaction, &newest, &newest, update).await.map(Some)
             };
             match attempt.await {
                 Err(error) => prepare_retry(&transaction, error).await?,

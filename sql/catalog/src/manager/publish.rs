@@ -134,7 +134,8 @@ impl CatalogManager {
     pub(crate) async fn commit_version(
         &self,
         transaction: &Transaction,
-        (newest, own): (&Catalog, &Catalog),
+        newest: &Catalog,
+        own: &Catalog,
         mut update: CatalogUpdate,
     ) -> Result<SyncRequest, SqlError> {
         store::write_update(transaction, newest, &update).await?;

@@ -160,7 +160,7 @@ impl Sample {
         let object_share = TABLE_TARGET / table.statistics.iter().map(width).sum::<usize>().max(1);
         for object in table.statistics.iter().filter(|object| object.target != Some(0)) {
             let target = object.target.map_or(default_target, usize::from).min(object_share);
-            self.add_object(table, (object, expressions), &mut statistics, &design, target)?;
+            self.add_object(table, object, expressions, &mut statistics, &design, target)?;
         }
         self.add_terms(table, &mut statistics, default_target.min(share))?;
         Ok(statistics)
@@ -170,7 +170,8 @@ impl Sample {
     fn add_object(
         &self,
         table: &Table,
-        (object, expressions): (&StatisticsDescriptor, &[SampledExpression<'_>]),
+        object: &StatisticsDescriptor,
+        expressions: &[SampledExpression<'_>],
         statistics: &mut TableStatistics,
         design: &Design,
         target: usize,

@@ -11,17 +11,10 @@ pub(super) fn is_same_definition(old: &TableDescriptor, new: &TableDescriptor) -
 
 /// Whether `new` is `old` with more indexes, and the virtual columns for their expressions.
 pub(super) fn only_adds_indexes(old: &TableDescriptor, new: &TableDescriptor) -> bool {
-    // Most other changes are recognized without a copy.
-    if (old.triggers.len(), old.checks.len(), old.foreign_keys.len())
-        != (new.triggers.len(), new.checks.len(), new.foreign_keys.len())
-    {
-        return false;
-    }
-
-    let mut rest = TableDescriptor { version: old.version, lock: old.lock.clone(), ..new.clone() };
+    let mut rest = new.clone();
     rest.indexes.truncate(old.indexes.len());
     rest.columns.retain(|column| !column.is_virtual() || old.column_by_id(column.id).is_some());
-    rest == *old
+    is_same_definition(old, &rest)
 }
 
 /// Adds to `theirs` the indexes that `ours` has added to `base`. REQUIRES: [`only_adds_indexes`] of `base` and `ours`.

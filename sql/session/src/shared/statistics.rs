@@ -182,7 +182,11 @@ impl Shared {
 
             // An expression that names a type of an open transaction cannot be bound, and waits for the next analysis.
             let context = FunctionContext { catalog: &catalog, session: &view };
-            sample.statistics(&table, &expressions::bind(context, &table).unwrap_or_default(), at.wall_ns, target)
+            let expressions = expressions::bind(context, &table).unwrap_or_else(|error| {
+                tracing::info!(%error, table = table.name, "ANALYZE skipped the table's expressions");
+                Vec::new()
+            });
+            sample.statistics(&table, &expressions, at.wall_ns, target)
         });
 
         let mut statistics = statistics.await?;
