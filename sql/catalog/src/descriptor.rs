@@ -31,6 +31,7 @@ mod object;
 mod operator_group;
 mod ownership;
 mod pending;
+mod publication;
 mod region;
 mod role;
 mod routine;
@@ -65,6 +66,7 @@ pub use object::{
 };
 pub use operator_group::{ClassDefinition, GroupMember, MemberSlot, OperatorGroup};
 pub use pending::{PendingChange, Shadow, ShadowState};
+pub use publication::{PublicationDescriptor, PublishedActions, PublishedSchema, PublishedTable};
 pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
     CHECKPOINT_OID, DATABASE_OWNER_OID, MAINTAIN_OID, MONITOR_OID, Membership, READ_ALL_DATA_OID,
@@ -121,6 +123,9 @@ pub enum Descriptor {
     /// An operator family or an operator class.
     #[serde(rename = "operator_group")]
     OperatorGroup(OperatorGroup),
+    /// A publication.
+    #[serde(rename = "publication")]
+    Publication(PublicationDescriptor),
     /// A cast. It is stored as a routine.
     #[serde(skip)]
     Cast(CastDescriptor),
@@ -244,6 +249,9 @@ pub struct TableDescriptor {
     /// Its statistics objects.
     #[serde(rename = "statistics", default, skip_serializing_if = "Vec::is_empty")]
     pub statistics: Vec<StatisticsDescriptor>,
+    /// Its memberships in the publications that list it. Needs cluster version 6.
+    #[serde(rename = "publications", default, skip_serializing_if = "Vec::is_empty")]
+    pub publications: Vec<PublishedTable>,
     /// DISABLE TRIGGER ALL: what is written to it is not checked against foreign keys, nor acted on.
     #[serde(rename = "skips_foreign_keys", default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_foreign_keys: bool,
@@ -284,7 +292,7 @@ pub struct TableDescriptor {
     /// It was declared UNLOGGED. Its writes are logged and replicated all the same.
     #[serde(rename = "is_unlogged", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unlogged: bool,
-    /// Its REPLICA IDENTITY as the letter of `pg_class.relreplident`, unless it is the default. It has no effect.
+    /// Its REPLICA IDENTITY as the letter of `pg_class.relreplident`, unless it is the default.
     #[serde(rename = "replica_identity", default, skip_serializing_if = "Option::is_none")]
     pub replica_identity: Option<char>,
     /// Storage parameters, or the options of a view.

@@ -127,6 +127,7 @@ pub use descriptor::{
 pub use descriptor::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
+pub use descriptor::{PublicationDescriptor, PublishedActions, PublishedSchema, PublishedTable};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};
@@ -136,7 +137,7 @@ pub use keys::{AdvisoryKey, CatalogPart, id_counter_key, notifications_key, vers
 pub use lock_mode::{ExplicitLock, LockMode, TableUse};
 pub use private::PrivateObjects;
 pub use readable::{index_of_key, readable_end, readable_key};
-pub use snapshot::{Catalog, EnabledRoles, NameRules, RelationRef};
+pub use snapshot::{Catalog, EnabledRoles, NameRules, RelationRef, TablePublication};
 pub use sql_extensions::{Extension, Member as ExtensionMember};
 pub use statistics::{
     ColumnSet, ColumnStatistics, ExpressionId, ExtendedStatistics, Sample, SampledExpression, Statistics,

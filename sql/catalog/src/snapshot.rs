@@ -17,6 +17,7 @@ mod name_rules;
 mod names;
 mod objects;
 mod partition_parts;
+mod publications;
 mod regions;
 mod role_limits;
 mod roles;
@@ -24,6 +25,7 @@ mod routines;
 mod user_types;
 
 pub use name_rules::NameRules;
+pub use publications::TablePublication;
 pub use roles::EnabledRoles;
 
 use std::collections::BTreeSet;

@@ -18,7 +18,7 @@ pub use identity::{ObjectIdentity, identify};
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::{Relation, shown_columns, shown_indexes};
-use sql_catalog::{NotNullConstraint, Table, TypeDescriptor};
+use sql_catalog::{NotNullConstraint, PublicationDescriptor, Table, TypeDescriptor};
 use sql_error::SqlError;
 
 use crate::object_id::{ObjectId, default_id};
@@ -39,13 +39,18 @@ impl ObjectId {
             },
             "pg_type" => ObjectAddress::of_type(catalog.user_types().by_oid(id).filter(|ty| !ty.is_from_extension())?),
             "pg_rewrite" => Some(ObjectAddress::new(id, Part::Rule)),
-            "pg_attrdef" | "pg_constraint" | "pg_trigger" | "pg_policy" | "pg_statistic_ext" => {
+            "pg_attrdef" | "pg_constraint" | "pg_trigger" | "pg_policy" | "pg_statistic_ext" | "pg_publication_rel" => {
                 let of_table = context.tables().find_map(|table| Some((table.id, self.part_of(table)?)));
                 let of_domain = || {
                     let mut domains = context.types().filter(|_| class == "pg_constraint");
                     Some((domains.find(|ty| domain_constraint_name(ty, id).is_some())?.id, Part::Constraint(id)))
                 };
                 of_table.or_else(of_domain).map(|(descriptor, part)| ObjectAddress::new(descriptor, part))
+            }
+            "pg_publication_namespace" => {
+                let mut publications = catalog.all::<PublicationDescriptor>(context.session.database_id);
+                let publication = publications.find(|own| own.schemas.iter().any(|member| member.id == id))?;
+                Some(ObjectAddress::new(publication.id, Part::PublishedSchema(id)))
             }
             _ => catalog.header(id).filter(|own| own.kind.system_table == class).map(|_| ObjectAddress::whole(id)),
         }
@@ -61,6 +66,9 @@ impl ObjectId {
             "pg_constraint" => constraint_name(table, id).map(|_| Part::Constraint(id)),
             "pg_trigger" => table.triggers.iter().any(|own| own.id == id).then_some(Part::Trigger(id)),
             "pg_policy" => table.row_security.policies.iter().any(|own| own.id == id).then_some(Part::Policy(id)),
+            "pg_publication_rel" => {
+                table.publications.iter().any(|own| own.id == id).then_some(Part::PublishedTable(id))
+            }
             _ => table.statistics.iter().any(|own| own.id == id).then_some(Part::Statistics(id)),
         }
     }
@@ -99,6 +107,19 @@ fn domain_constraint_name(ty: &TypeDescriptor, id: u32) -> Option<String> {
     domain.checks.iter().find(|check| check.id == id).map(|check| check.name.clone())
 }
 
+/// The name of the publication of a table's membership.
+fn publication_name<'a>(context: &'a Context, table: &Table, member_id: u32) -> Option<&'a str> {
+    let member = table.publications.iter().find(|member| member.id == member_id)?;
+    Some(context.catalog.header(member.publication_id)?.name)
+}
+
+/// The names of the schema and the publication of a schema's membership.
+fn published_schema(context: &Context, publication_id: u32, member_id: u32) -> Option<(&str, &str)> {
+    let publication = context.catalog.get::<PublicationDescriptor>(publication_id)?;
+    let member = publication.schemas.iter().find(|member| member.id == member_id)?;
+    Some((context.schema_name_of(member.schema_id)?, &publication.name))
+}
+
 /// The objects that a descriptor holds, itself first.
 pub fn objects_of(context: &Context, id: u32) -> Vec<ObjectAddress> {
     let catalog = &context.catalog;
@@ -114,6 +135,9 @@ pub fn objects_of(context: &Context, id: u32) -> Vec<ObjectAddress> {
         parts.extend(table.triggers.iter().map(|trigger| Part::Trigger(trigger.id)));
         parts.extend(table.row_security.policies.iter().map(|policy| Part::Policy(policy.id)));
         parts.extend(table.statistics.iter().map(|statistics| Part::Statistics(statistics.id)));
+        parts.extend(table.publications.iter().map(|member| Part::PublishedTable(member.id)));
+    } else if let Some(publication) = catalog.get::<PublicationDescriptor>(id) {
+        parts.extend(publication.schemas.iter().map(|member| Part::PublishedSchema(member.id)));
     } else if let Some(ty) = catalog.type_by_id(id) {
         parts.push(Part::ArrayType);
         parts.extend(ty.numbered_attributes().map(|(id, _)| Part::Column(id)));

@@ -62,6 +62,8 @@ impl ObjectId {
             (Part::Trigger(trigger), _) => ("pg_trigger", trigger, 0),
             (Part::Policy(policy), _) => ("pg_policy", policy, 0),
             (Part::Statistics(statistics), _) => ("pg_statistic_ext", statistics, 0),
+            (Part::PublishedTable(member), _) => ("pg_publication_rel", member, 0),
+            (Part::PublishedSchema(member), _) => ("pg_publication_namespace", member, 0),
         };
         ObjectId { class, id, column }
     }

@@ -36,6 +36,10 @@ pub enum Part {
     Policy(u32),
     /// The statistics object with this OID.
     Statistics(u32),
+    /// A table's membership in a publication, by its OID.
+    PublishedTable(u32),
+    /// A schema's membership, by its OID. It is a part of the publication.
+    PublishedSchema(u32),
 }
 
 /// One object's dependency on another.
@@ -102,6 +106,7 @@ impl ObjectAddress {
     pub fn oid(self) -> u32 {
         match self.part {
             Part::Index(id) | Part::Constraint(id) | Part::Trigger(id) | Part::Policy(id) | Part::Statistics(id) => id,
+            Part::PublishedTable(id) | Part::PublishedSchema(id) => id,
             _ => self.descriptor,
         }
     }

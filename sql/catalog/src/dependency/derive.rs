@@ -35,6 +35,12 @@ impl Descriptor {
                 edges.add(Part::Whole, family.map(ObjectAddress::whole), Auto);
                 edges.references(Descriptor::OperatorGroup(rest));
             }
+            Descriptor::Publication(publication) => {
+                for member in &publication.schemas {
+                    let ends = [publication.id, member.schema_id].map(ObjectAddress::whole);
+                    edges.add(Part::PublishedSchema(member.id), ends, Auto);
+                }
+            }
             Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) => {}
             other => edges.references(other.clone()),
         }
@@ -64,6 +70,9 @@ impl Descriptor {
             Part::Trigger(id) => queries(TablePart::Trigger(id)),
             Part::Policy(id) => queries(TablePart::Policy(id)),
             Part::Constraint(id) => table.checks.iter().filter(|own| own.id == id).map(|own| &own.expression).collect(),
+            Part::PublishedTable(id) => {
+                table.publications.iter().filter(|own| own.id == id).flat_map(|own| &own.filter).collect()
+            }
             Part::Default(id) => {
                 table.column_by_id(id).into_iter().flat_map(|own| own.default.iter().chain(&own.generated)).collect()
             }
@@ -185,6 +194,13 @@ impl Collector {
                 let kind = if referenced.descriptor == table.id { Auto } else { Normal };
                 self.add(Part::Statistics(statistics.id), [referenced], kind);
             }
+        }
+
+        for member in &table.publications {
+            let part = Part::PublishedTable(member.id);
+            self.add(part, [member.publication_id, table.id].map(ObjectAddress::whole), Auto);
+            self.add(part, columns(table.id, member.columns.as_deref().unwrap_or_default()), Normal);
+            member.filter.iter().for_each(|filter| self.definition(part, filter));
         }
 
         if let Some(view) = &table.view {

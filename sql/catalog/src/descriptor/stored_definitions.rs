@@ -66,9 +66,11 @@ impl Descriptor {
                     table.columns.iter_mut().flat_map(|column| column.default.iter_mut().chain(&mut column.generated));
                 let checks = table.checks.iter_mut().map(|check| &mut check.expression);
                 let statistics = table.statistics.iter_mut().flat_map(|object| &mut object.expressions);
+                let filters = table.publications.iter_mut().flat_map(|member| &mut member.filter);
                 columns
                     .chain(checks)
                     .chain(statistics)
+                    .chain(filters)
                     .chain(table.types.iter_mut().flat_map(domain_expressions))
                     .collect()
             }
@@ -82,12 +84,14 @@ impl Descriptor {
 }
 
 impl TableDescriptor {
-    /// Its defaults, generation, index and statistics expressions, checks, query, and trigger and policy conditions.
+    /// Its defaults, generation, index and statistics expressions, checks, row filters, query, and trigger and policy conditions.
     pub fn stored_definitions(&self) -> impl Iterator<Item = &StoredDefinition> {
         let of_columns = self.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
         let queries = self.definitions().map(|(_, query)| &query.query);
         let statistics = self.statistics.iter().flat_map(|object| &object.expressions);
-        of_columns.chain(self.checks.iter().map(|check| &check.expression)).chain(statistics).chain(queries)
+        let checks = self.checks.iter().map(|check| &check.expression);
+        let filters = self.publications.iter().flat_map(|member| &member.filter);
+        of_columns.chain(checks).chain(statistics).chain(filters).chain(queries)
     }
 
     /// Its query, and its trigger and policy conditions.

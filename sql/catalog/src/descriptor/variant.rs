@@ -4,8 +4,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     CastDescriptor, CatalogObject, DatabaseDescriptor, Descriptor, EventTriggerDescriptor, ExtensionDescriptor,
-    OperatorGroup, RoleDescriptor, RoutineDescriptor, SchemaDescriptor, SchemaObject, SequenceDescriptor,
-    TableDescriptor, TypeDescriptor,
+    OperatorGroup, PublicationDescriptor, RoleDescriptor, RoutineDescriptor, SchemaDescriptor, SchemaObject,
+    SequenceDescriptor, TableDescriptor, TypeDescriptor,
 };
 
 /// The type in one variant of [`Descriptor`].
@@ -65,6 +65,7 @@ variants! {
     Cast(CastDescriptor),
     EventTrigger(EventTriggerDescriptor),
     OperatorGroup(OperatorGroup),
+    Publication(PublicationDescriptor),
 }
 
 impl Serialize for Descriptor {

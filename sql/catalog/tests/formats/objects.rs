@@ -50,6 +50,7 @@ fn descriptors() {
     Cast(cast()),
             EventTrigger(event_trigger(golden)),
             OperatorGroup(operator_group(golden)),
+            Publication(publication(golden)),
         };
     golden.json_variants(descriptors);
 }
@@ -163,6 +164,22 @@ fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {
         comment: comment(),
     };
     golden.json("EventTriggerDescriptor", trigger)
+}
+
+fn publication(golden: &mut Golden) -> PublicationDescriptor {
+    let publication = PublicationDescriptor {
+        id: 1,
+        database_id: 2,
+        name: "feed".into(),
+        owner: 10,
+        has_all_tables: false,
+        schemas: vec![golden.json("PublishedSchema", PublishedSchema { id: 3, schema_id: 4 })],
+        actions: golden.json("PublishedActions", PublishedActions { truncate: false, ..PublishedActions::ALL }),
+        is_via_root: true,
+        has_generated_columns: true,
+        comment: comment(),
+    };
+    golden.json("PublicationDescriptor", publication)
 }
 
 fn cast() -> CastDescriptor {

@@ -32,6 +32,7 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
         foreign_keys: vec![foreign_key(golden)],
         triggers: vec![trigger(golden, view.clone())],
         statistics: vec![statistics(golden)],
+        publications: Vec::new(),
         skips_foreign_keys: true,
         deep_jsonb_indexes: None,
         row_security: row_security(golden, view.clone()),
@@ -58,6 +59,9 @@ pub fn table(golden: &mut Golden, user_type: TypeDescriptor) -> TableDescriptor 
     };
     let scanned = TableDescriptor { deep_jsonb_indexes: Some(vec![2]), ..TableDescriptor::default() };
     golden.json("TableDescriptor, with deep jsonb", scanned);
+    let member = PublishedTable { id: 1, publication_id: 2, columns: Some(vec![3]), filter: Some(check().expression) };
+    let publications = vec![golden.json("PublishedTable", member)];
+    golden.json("TableDescriptor, published", TableDescriptor { publications, ..TableDescriptor::default() });
     golden.json("TableDescriptor, unlogged", TableDescriptor { is_unlogged: true, ..TableDescriptor::default() });
     golden
         .json("TableDescriptor, restored", TableDescriptor { row_id_floor_ns: Some(1), ..TableDescriptor::default() });

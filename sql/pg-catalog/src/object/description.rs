@@ -9,7 +9,7 @@ use sql_catalog::pg_catalog::context::Relation;
 use sql_catalog::{CastDescriptor, OperatorGroup, Table, TypeDescriptor};
 use sql_context::names::quote_identifier;
 
-use super::{constraint_name, domain_constraint_name};
+use super::{constraint_name, domain_constraint_name, publication_name, published_schema};
 
 /// An object's kind and name, such as `column a of table t`. `None` if it does not exist.
 pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<String> {
@@ -19,6 +19,9 @@ pub fn describe_object(context: &Context, object: ObjectAddress) -> Option<Strin
         table_part(context, table, object.part)
     } else if let Some(ty) = catalog.type_by_id(id) {
         type_part(context, ty, object.part)
+    } else if let Part::PublishedSchema(member) = object.part {
+        let (schema, publication) = published_schema(context, id, member)?;
+        Some(format!("publication of schema {schema} in publication {publication}"))
     } else if let Some(cast) = catalog.get::<CastDescriptor>(id) {
         Some(format!("cast from {} to {}", context.type_name(cast.source, -1), context.type_name(cast.target, -1)))
     } else if let Some(group) = catalog.get::<OperatorGroup>(id) {
@@ -61,6 +64,10 @@ fn table_part(context: &Context, table: &Arc<Table>, part: Part) -> Option<Strin
             format!("policy {} on {whole}", table.row_security.policies.iter().find(|own| own.id == id)?.name)
         }
         Part::Statistics(id) => format!("statistics object {}", context.statistics_name(id)?),
+        Part::PublishedTable(id) => {
+            format!("publication of {whole} in publication {}", publication_name(context, table, id)?)
+        }
+        Part::PublishedSchema(_) => return None,
     })
 }
 

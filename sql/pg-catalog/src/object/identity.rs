@@ -7,7 +7,7 @@ use sql_catalog::{Descriptor, Header, PG_CATALOG_OID, Parent, Table, TypeDescrip
 use sql_context::names::{is_temporary_schema, quote_identifier};
 use sql_types::{Datum, PgType};
 
-use super::{ObjectId, constraint_name, domain_constraint_name};
+use super::{ObjectId, constraint_name, domain_constraint_name, publication_name, published_schema};
 
 /// An object in the terms of `pg_identify_object` and `pg_identify_object_as_address`.
 #[derive(Clone, Default)]
@@ -40,6 +40,10 @@ pub fn identify(context: &Context, address: ObjectAddress) -> Option<ObjectIdent
         (part, Some(table), _) => table_part(context, table, part),
         (part, _, Some(ty)) => type_part(context, ty, part),
         (Part::Whole, ..) => other_descriptor(context, id),
+        (Part::PublishedSchema(member), ..) => published_schema(context, id, member).map(|(schema, publication)| {
+            let named = ObjectIdentity { identity: schema.to_owned(), ..ObjectIdentity::in_database("schema", schema) };
+            named.in_publication("publication namespace", publication)
+        }),
         _ => None,
     };
     Some(ObjectIdentity { object, ..found? })
@@ -51,7 +55,8 @@ fn table_part(context: &Context, table: &Table, part: Part) -> Option<ObjectIden
 
     Some(match part {
         Part::Whole => whole,
-        Part::RowType | Part::ArrayType => return None,
+        Part::RowType | Part::ArrayType | Part::PublishedSchema(_) => return None,
+        Part::PublishedTable(id) => whole.in_publication("publication relation", publication_name(context, table, id)?),
         Part::Column(id) => whole.column(&table.column_by_id(id)?.name),
         Part::Default(id) => {
             let column = whole.column(&table.column_by_id(id)?.name);
@@ -199,6 +204,18 @@ impl ObjectIdentity {
             _ => "table column",
         };
         ObjectIdentity { identity: format!("{}.{}", self.identity, quote_identifier(name)), ..self.part(kind, name) }
+    }
+
+    /// The membership of this table or schema in a publication.
+    fn in_publication(self, kind: &'static str, publication: &str) -> Self {
+        let identity = format!("{} in publication {publication}", self.identity);
+        ObjectIdentity {
+            kind,
+            identity,
+            names: self.names,
+            arguments: vec![publication.to_owned()],
+            ..Default::default()
+        }
     }
 
     /// An object that is named `name ON` this one.

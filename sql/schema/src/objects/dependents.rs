@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kv_types::version::Feature;
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::{DatabaseDescriptor, Descriptor, DropPlan, TablePart, TypeDefinition};
+use sql_catalog::{DatabaseDescriptor, Descriptor, DropPlan, PublicationDescriptor, TablePart, TypeDefinition};
 use sql_error::{SqlError, code};
 use sql_pg_catalog::describe_object;
 use sql_types::PgType;
@@ -142,6 +142,10 @@ async fn remove(ddl: &mut Ddl<'_>, plan: &DropPlan) -> Result<(), SqlError> {
     for (id, parts) in &partial {
         if let Some(ty) = catalog.type_by_id(*id) {
             remove_type_parts(ddl, ty.pg_type(), parts).await?;
+        } else if let Some(publication) = catalog.get::<PublicationDescriptor>(*id) {
+            let mut publication = publication.clone();
+            publication.schemas.retain(|member| !parts.contains(&Part::PublishedSchema(member.id)));
+            ddl.put_descriptor(Descriptor::Publication(publication)).await?;
         }
     }
     for id in others {
@@ -212,7 +216,8 @@ async fn remove_table_parts(
             Part::Trigger(id) => table.remove_part(TablePart::Trigger(id)),
             Part::Policy(id) => table.remove_part(TablePart::Policy(id)),
             Part::Statistics(id) => table.statistics.retain(|statistics| statistics.id != id),
-            Part::Whole | Part::Rule | Part::RowType | Part::ArrayType => {
+            Part::PublishedTable(id) => table.publications.retain(|member| member.id != id),
+            Part::Whole | Part::Rule | Part::RowType | Part::ArrayType | Part::PublishedSchema(_) => {
                 return Err(SqlError::internal("an internal part is dropped without its relation"));
             }
         }

@@ -30,7 +30,7 @@ visit_fields! {
         ids: [id: Own, schema_id: Reference, owner: Role, deep_jsonb_indexes: Own, parents: Reference,
             of_type: Reference],
         nested: [acl, columns, primary, indexes, checks, foreign_keys, triggers, statistics, row_security, view, types,
-            comments, partition_bound, partition_key],
+            comments, partition_bound, partition_key, publications],
         plain: [version, name, next_column_id, has_primary_key, skips_foreign_keys, names_routines, on_commit,
             is_unlogged, replica_identity, options, zone, locality, row_id_floor_ns, pending, lock,
             text_rules, is_detach_pending, named_at_version]
