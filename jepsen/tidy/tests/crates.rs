@@ -42,6 +42,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-context", &["txn", "sql-stats"]),
     ("sql-parser", &[]),
     ("sql-jobs", &["kv-types", "txn"]),
+    ("sql-subscribe-state", &["kv-types", "txn", "sql-jobs"]),
     ("sql-storage", &["kv-types"]),
     ("sql-extensions", &[]),
     ("sql-catalog", &["kv-types", "txn", "sql-stats", "sql-storage", "sql-extensions"]),
