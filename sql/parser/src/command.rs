@@ -56,6 +56,8 @@ impl StatementKind {
             Kind::CheckTable { .. } => "CHECK TABLE",
             Kind::CheckReplicas { .. } => "CHECK REPLICAS",
             Kind::Backup(backup) => of_backup(&backup.action),
+            Kind::Changefeed(crate::ChangefeedStatement::Create(_)) => "CREATE CHANGEFEED",
+            Kind::Changefeed(crate::ChangefeedStatement::Show) => "SHOW",
             Kind::Jobs(jobs) => of_jobs(jobs.action),
             Kind::Schedule(statement) => of_schedule(statement),
             Kind::Connection(statement) => of_connection(&statement.action),

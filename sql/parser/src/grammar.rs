@@ -14,6 +14,7 @@ mod any_object;
 mod backup;
 mod call;
 mod cast;
+mod changefeed;
 mod cluster;
 
 mod connection;

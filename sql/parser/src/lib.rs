@@ -35,6 +35,7 @@ mod access_statement;
 mod annotations;
 mod backup_statement;
 mod call_sites;
+mod changefeed_statement;
 mod command;
 mod connection_statement;
 mod copy_statement;
@@ -76,6 +77,7 @@ pub use annotations::{
 };
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
 pub use call_sites::{CallSite, call_sites};
+pub use changefeed_statement::{ChangefeedStatement, CreateChangefeed};
 pub use connection_statement::{ConnectionAction, ConnectionStatement};
 pub use copy_statement::{CopyHeader, CopyOption, CopySource, CopyStatement};
 pub use cursor_statement::{CursorOptions, CursorStatement, Direction};

@@ -168,12 +168,12 @@ impl Statement {
             Kind::Object(_) | Kind::Type(_) | Kind::CreateSchema { .. } => DDL,
 
             Kind::Backup(backup) if !backup.creates_job() => PLAIN,
-            Kind::Schedule(ScheduleStatement::Show(_)) => PLAIN,
+            Kind::Schedule(ScheduleStatement::Show(_)) | Kind::Changefeed(crate::ChangefeedStatement::Show) => PLAIN,
             Kind::Connection(connection) if matches!(connection.action, ConnectionAction::Show) => PLAIN,
             Kind::ConfigureZone { target: ZoneTarget::DefaultRange | ZoneTarget::SystemRange, .. } => {
                 Properties { right: Some(Right::Superuser("configure the cluster")), ..ADMINISTRATION }
             }
-            Kind::Backup(_) | Kind::Schedule(_) | Kind::Connection(_) => ADMINISTRATION,
+            Kind::Backup(_) | Kind::Schedule(_) | Kind::Connection(_) | Kind::Changefeed(_) => ADMINISTRATION,
             Kind::ConfigureZone { .. } | Kind::PartitionBy { .. } => ADMINISTRATION,
             Kind::SetClusterSetting { name, .. } => {
                 Properties { right: Some(Right::AlterSystem(name)), is_traced: false, ..ADMINISTRATION }

@@ -18,7 +18,7 @@ use crate::secret_urls::{MASK, connection_start};
 use crate::statement::Statement;
 
 /// A name that ends with one of these introduces a secret.
-const KEYWORDS: [&str; 5] = ["password", "passphrase", "secret", "secret_access_key", "session_token"];
+const KEYWORDS: [&str; 6] = ["password", "passphrase", "secret", "secret_access_key", "session_token", "auth_header"];
 
 /// Any text, valid SQL or not, without its secrets.
 pub fn redact_secrets(text: &str) -> Cow<'_, str> {

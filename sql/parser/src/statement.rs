@@ -110,6 +110,8 @@ pub enum StatementKind {
     Channel(ChannelStatement),
     /// What operators ask about the sessions of all nodes.
     Sessions(SessionsStatement),
+    /// CREATE CHANGEFEED or SHOW CHANGEFEED JOBS.
+    Changefeed(crate::changefeed_statement::ChangefeedStatement),
     /// A statement about jobs.
     Jobs(crate::job_statement::JobStatement),
     /// CREATE, SHOW, PAUSE, RESUME or DROP SCHEDULE.

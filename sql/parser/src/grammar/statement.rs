@@ -57,6 +57,10 @@ impl Grammar<'_, '_> {
             ("create" | "show" | "pause" | "resume" | "drop", "schedule" | "schedules") if self.peek_nth(2) != "." => {
                 return self.schedule_statement().map(StatementKind::Schedule);
             }
+            _ if self.at("create changefeed") || self.at("show changefeed jobs") => {
+                return self.changefeed_statement().map(StatementKind::Changefeed);
+            }
+            ("alter", "changefeed") => Err(SqlError::unsupported("ALTER CHANGEFEED")),
             _ if self.at_connection_statement() => {
                 return self.connection_statement().map(Box::new).map(StatementKind::Connection);
             }

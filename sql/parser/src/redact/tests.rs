@@ -24,6 +24,7 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "CREATE EXTERNAL CONNECTION c AS 'postgresql:/ann:zzz@host/db'",
         "ALTER EXTERNAL\nCONNECTION c 'zzz'",
         "DO $$ BEGIN ALTER EXTERNAL CONNECTION c AS 'zzz'; END $$",
+        "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/in?token=zzz' WITH webhook_auth_header = 'Bearer zzz'",
         "BAKCUP INTO 'daily' WITH encryption_passphrase = zzz",
     ] {
         for end in (0..=text.len()).filter(|end| text.is_char_boundary(*end)) {
