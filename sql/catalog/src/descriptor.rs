@@ -39,6 +39,7 @@ mod row_type;
 mod sequence;
 mod statistics;
 mod stored_definitions;
+mod subscription;
 mod trigger;
 mod tuning;
 mod user_type;
@@ -79,6 +80,7 @@ pub use routine::{
 };
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
+pub use subscription::{SubscriptionDescriptor, SubscriptionOptions};
 pub use trigger::{Command, ConstraintTrigger, Firing, PolicyDescriptor, RowSecurity, TriggerDescriptor};
 pub use tuning::ColumnTuning;
 pub use user_type::{DomainDefinition, DroppedAttribute, EnumLabel, RangeDefinition, TypeDefinition, TypeDescriptor};
@@ -126,6 +128,9 @@ pub enum Descriptor {
     /// A publication.
     #[serde(rename = "publication")]
     Publication(PublicationDescriptor),
+    /// A subscription.
+    #[serde(rename = "subscription")]
+    Subscription(SubscriptionDescriptor),
     /// A cast. It is stored as a routine.
     #[serde(skip)]
     Cast(CastDescriptor),

@@ -128,6 +128,7 @@ pub use descriptor::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use descriptor::{PublicationDescriptor, PublishedActions, PublishedSchema, PublishedTable};
+pub use descriptor::{SubscriptionDescriptor, SubscriptionOptions};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{
     CastDescriptor, CatalogObject, DatabaseDescriptor, Descriptor, EventTriggerDescriptor, ExtensionDescriptor,
     OperatorGroup, PublicationDescriptor, RoleDescriptor, RoutineDescriptor, SchemaDescriptor, SchemaObject,
-    SequenceDescriptor, TableDescriptor, TypeDescriptor,
+    SequenceDescriptor, SubscriptionDescriptor, TableDescriptor, TypeDescriptor,
 };
 
 /// The type in one variant of [`Descriptor`].
@@ -66,6 +66,7 @@ variants! {
     EventTrigger(EventTriggerDescriptor),
     OperatorGroup(OperatorGroup),
     Publication(PublicationDescriptor),
+    Subscription(SubscriptionDescriptor),
 }
 
 impl Serialize for Descriptor {

@@ -51,6 +51,7 @@ fn descriptors() {
             EventTrigger(event_trigger(golden)),
             OperatorGroup(operator_group(golden)),
             Publication(publication(golden)),
+            Subscription(subscription(golden)),
         };
     golden.json_variants(descriptors);
 }
@@ -164,6 +165,22 @@ fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {
         comment: comment(),
     };
     golden.json("EventTriggerDescriptor", trigger)
+}
+
+fn subscription(golden: &mut Golden) -> SubscriptionDescriptor {
+    let subscription = SubscriptionDescriptor {
+        id: 1,
+        database_id: 2,
+        name: "feed".into(),
+        owner: 10,
+        connection: "host=old".into(),
+        publications: vec!["all".into()],
+        slot_name: Some("slot".into()),
+        is_enabled: true,
+        options: golden.json("SubscriptionOptions", SubscriptionOptions::default()),
+        comment: comment(),
+    };
+    golden.json("SubscriptionDescriptor", subscription)
 }
 
 fn publication(golden: &mut Golden) -> PublicationDescriptor {
