@@ -41,6 +41,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-stats", &[]),
     ("sql-context", &["txn", "sql-stats"]),
     ("sql-parser", &[]),
+    ("sql-upstream", &[]),
     ("sql-jobs", &["kv-types", "txn"]),
     ("sql-subscribe-state", &["kv-types", "txn", "sql-jobs"]),
     ("sql-storage", &["kv-types"]),
