@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_context::activity::{Activity, State};
+use sql_context::activity::{Activity, State, WalSender};
 use txn::TxnId;
 
 use crate::locks::NodeLocks;
@@ -241,6 +241,38 @@ pub struct ClientReport {
     /// The subject, serial number and issuer of the client's certificate.
     #[serde(rename = "certificate")]
     pub certificate: [Option<String>; 3],
+    /// Present for a replication connection. Nodes of cluster version 5 have none.
+    #[serde(rename = "wal_sender", default, skip_serializing_if = "Option::is_none")]
+    pub wal_sender: Option<WalSenderReport>,
+}
+
+/// The progress of a replication connection. See [`WalSender`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalSenderReport {
+    /// `pg_stat_replication.state`.
+    #[serde(rename = "state")]
+    pub state: String,
+    /// The positions that were sent, written, flushed and applied; 0 if unknown.
+    #[serde(rename = "positions")]
+    pub positions: [u64; 4],
+    /// The lags of the last three.
+    #[serde(rename = "lag_micros")]
+    pub lag_micros: [Option<i64>; 3],
+    /// The time in the last status update.
+    #[serde(rename = "reply_micros")]
+    pub reply_micros: Option<i64>,
+}
+
+impl WalSenderReport {
+    fn of(sender: &WalSender) -> Self {
+        let [written, flushed, applied] = sender.acknowledged;
+        WalSenderReport {
+            state: sender.state.unwrap_or("startup").to_owned(),
+            positions: [sender.sent, written, flushed, applied],
+            lag_micros: sender.lag_micros,
+            reply_micros: sender.reply_micros,
+        }
+    }
 }
 
 impl ClientReport {
@@ -251,6 +283,7 @@ impl ClientReport {
             started_micros: state.started_micros,
             tls: tls.map(|tls| (tls.version.clone(), tls.cipher.clone(), tls.bits)),
             certificate: tls.cloned().map(|tls| [tls.client_dn, tls.client_serial, tls.issuer_dn]).unwrap_or_default(),
+            wal_sender: state.wal_sender.as_deref().map(WalSenderReport::of),
         })
     }
 }

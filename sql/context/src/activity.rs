@@ -118,6 +118,23 @@ pub struct State {
     pub system_user: Option<String>,
     /// The event of the innermost event trigger that runs.
     pub trigger_event: Option<std::sync::Arc<crate::TriggerEvent>>,
+    /// Present on a replication connection.
+    pub wal_sender: Option<Box<WalSender>>,
+}
+
+/// A replication connection, as `pg_stat_replication` shows it. Positions are 0 while they are unknown.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WalSender {
+    /// `catchup` or `streaming`; `None` unless it streams a slot.
+    pub state: Option<&'static str>,
+    /// The position up to which changes were sent.
+    pub sent: u64,
+    /// The positions that the consumer has written, flushed and applied.
+    pub acknowledged: [u64; 3],
+    /// How long after their commit it has done each.
+    pub lag_micros: [Option<i64>; 3],
+    /// The time in its last status update, in microseconds since the Unix epoch.
+    pub reply_micros: Option<i64>,
 }
 
 /// An encrypted connection, as `pg_stat_ssl` shows it.

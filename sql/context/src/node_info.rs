@@ -15,6 +15,13 @@ pub struct NodeInfo {
     pub access_rules: Arc<[AccessRule]>,
 }
 
+impl NodeInfo {
+    /// The cluster's ID as PostgreSQL's tools expect it: a non-negative 64-bit number.
+    pub fn system_identifier(&self) -> i64 {
+        self.cluster_id as i64 & i64::MAX
+    }
+}
+
 /// A row of `pg_hba_file_rules`.
 #[derive(Clone, Debug)]
 pub struct AccessRule {

@@ -173,7 +173,7 @@ fn server(r: &mut Registry) {
     .stable();
     // The other fields describe PostgreSQL's control file.
     r.polymorphic("pg_control_system", &[], Ret::Columns(CONTROL_SYSTEM), |call, _| {
-        let identifier = Datum::Int8(call.context.session.activity.node().cluster_id as i64 & i64::MAX);
+        let identifier = Datum::Int8(call.context.session.activity.node().system_identifier());
         Datum::record(fields_of(CONTROL_SYSTEM), vec![Datum::Null, Datum::Null, identifier, Datum::Null])
     })
     .volatile();

@@ -39,8 +39,8 @@ pub use printer::Printer;
 pub use row_cache::{CachedRows, RowCache};
 pub use rows::{
     ObjectCounts, StatisticsMaker, acl, constant_rows, pg_backup_proofs, pg_jobs, pg_locks, pg_prepared_xacts,
-    pg_role_limits, pg_stat_activity, pg_stat_gssapi, pg_stat_progress_create_index, pg_stat_ssl, rows,
-    statistics_view,
+    pg_role_limits, pg_stat_activity, pg_stat_gssapi, pg_stat_progress_create_index, pg_stat_replication, pg_stat_ssl,
+    rows, statistics_view,
 };
 pub use selection::Selection;
 

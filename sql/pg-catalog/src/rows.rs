@@ -33,7 +33,7 @@ mod user_types;
 mod view_action;
 
 pub(crate) use attribute::has_default;
-pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_gssapi, pg_stat_ssl};
+pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_gssapi, pg_stat_replication, pg_stat_ssl};
 pub use counters::ObjectCounts;
 pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;

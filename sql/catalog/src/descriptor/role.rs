@@ -67,7 +67,7 @@ pub struct RoleDescriptor {
     /// LOGIN.
     #[serde(rename = "can_log_in")]
     pub can_log_in: bool,
-    /// REPLICATION: kept and shown; there is no replication protocol.
+    /// REPLICATION: it may open replication connections and use slots.
     #[serde(rename = "replicates")]
     pub replicates: bool,
     /// BYPASSRLS.

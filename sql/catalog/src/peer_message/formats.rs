@@ -49,6 +49,8 @@ fn peer_messages() {
         client: None,
     };
     let session = golden.json("SessionReport", session);
+    let wal_sender = Some(golden.json("WalSenderReport", wal_sender()));
+    golden.json("ClientReport, of a replication connection", ClientReport { wal_sender, ..client() });
     let client = Some(golden.json("ClientReport", client()));
     golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
     golden.json("SessionReport, with a text", SessionReport { text: Some("END;".into()), ..SessionReport::default() });
@@ -92,5 +94,15 @@ fn client() -> ClientReport {
         started_micros: Some(50),
         tls: Some(("TLSv1.3".into(), "TLS_AES_256_GCM_SHA384".into(), 256)),
         certificate: ["/CN=clerk", "7", "/CN=CA"].map(|text| Some(text.into())),
+        wal_sender: None,
+    }
+}
+
+fn wal_sender() -> WalSenderReport {
+    WalSenderReport {
+        state: "streaming".into(),
+        positions: [400, 300, 200, 0],
+        lag_micros: [Some(10), Some(20), None],
+        reply_micros: Some(60),
     }
 }

@@ -89,6 +89,9 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         }
         "pg_role_limits" => sql_pg_catalog::pg_role_limits(table, &context, &run.running.resources.shares),
         "pg_stat_ssl" => sql_pg_catalog::pg_stat_ssl(table, &context, peers.sessions(&context.session.activity).await),
+        "pg_stat_replication" => {
+            sql_pg_catalog::pg_stat_replication(table, &context, peers.sessions(&context.session.activity).await)
+        }
         "pg_stat_gssapi" => {
             sql_pg_catalog::pg_stat_gssapi(table, &context, peers.sessions(&context.session.activity).await)
         }

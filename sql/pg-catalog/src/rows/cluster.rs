@@ -9,7 +9,7 @@ use sql_catalog::pg_catalog::{Context, SystemTable};
 use sql_catalog::{DdlEvent, EventTriggerDescriptor};
 use sql_catalog::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID, SUPERUSER_OID};
 use sql_context::Row;
-use sql_types::{Datum, PgType};
+use sql_types::{Datum, Interval, PgType, Special};
 
 use super::locks::lock_type;
 use super::roles::acl;
@@ -117,6 +117,7 @@ pub fn pg_stat_activity(
         let is_shown = roles.sees_sessions_of(session.user_id);
         let shown = |value: Datum| if is_shown { value } else { Datum::Null };
         let [address, port, started] = session.client.as_ref().map(client_columns).unwrap_or_default();
+        let is_wal_sender = session.client.as_ref().is_some_and(|client| client.wal_sender.is_some());
         let (wait_type, wait) = match awaited.get(&session.backend_pid) {
             _ if session.state.starts_with("idle") => (text("Client"), text("ClientRead")),
             Some(lock) => (text("Lock"), text(lock_type(lock))),
@@ -142,7 +143,7 @@ pub fn pg_stat_activity(
             } else {
                 "<insufficient privilege>"
             }),
-            shown(text("client backend")),
+            shown(text(if is_wal_sender { "walsender" } else { "client backend" })),
             shown(address),
             shown(port),
             shown(started),
@@ -296,6 +297,66 @@ pub fn pg_stat_gssapi(table: &SystemTable, context: &Context, sessions: Vec<Sess
     let roles = context.roles();
     for session in sessions.into_iter().filter(|session| roles.sees_sessions_of(session.user_id)) {
         rows.push([Datum::Int4(session.backend_pid as i32)]);
+    }
+    rows.finish()
+}
+
+/// The rows of `pg_stat_replication`. Of other roles' connections only the names are shown, as in PostgreSQL.
+pub fn pg_stat_replication(table: &SystemTable, context: &Context, sessions: Vec<SessionReport>) -> Vec<Row> {
+    let names = [
+        "pid",
+        "usesysid",
+        "usename",
+        "application_name",
+        "client_addr",
+        "client_port",
+        "backend_start",
+        "state",
+        "sent_lsn",
+        "write_lsn",
+        "flush_lsn",
+        "replay_lsn",
+        "write_lag",
+        "flush_lag",
+        "replay_lag",
+        "sync_priority",
+        "sync_state",
+        "reply_time",
+    ];
+    let mut rows = Rows::new(table, names);
+    let roles = context.roles();
+    let position = |lsn: u64| if lsn == 0 { Datum::Null } else { Special::Lsn(lsn).into() };
+    let lag = |micros: i64| Datum::Interval(Interval { months: 0, days: 0, micros });
+
+    for session in sessions {
+        let Some(client @ ClientReport { wal_sender: Some(sender), .. }) = &session.client else { continue };
+        let [address, port, started] = client_columns(client);
+        let [sent, written, flushed, applied] = sender.positions.map(position);
+        let [write_lag, flush_lag, apply_lag] = sender.lag_micros.map(|micros| micros.map_or(Datum::Null, lag));
+        let mut row = [
+            Datum::Int4(session.backend_pid as i32),
+            oid(session.user_id),
+            text(session.user.as_str()),
+            text(session.application_name.as_str()),
+            address,
+            port,
+            started,
+            text(sender.state.as_str()),
+            sent,
+            written,
+            flushed,
+            applied,
+            write_lag,
+            flush_lag,
+            apply_lag,
+            Datum::Int4(0),
+            text("async"),
+            sender.reply_micros.map_or(Datum::Null, Datum::TimestampTz),
+        ];
+        if !roles.sees_sessions_of(session.user_id) {
+            row[4..].fill(Datum::Null);
+        }
+        rows.push(row);
     }
     rows.finish()
 }

@@ -110,6 +110,7 @@ impl Settings {
         let base = Arc::make_mut(&mut self.base);
         base.settings.tell("ssl", if has_tls { "on" } else { "off" });
         base.settings.tell("max_connections", &connections.max.to_string());
+        base.settings.tell("max_wal_senders", &connections.max.to_string());
         base.settings.tell("superuser_reserved_connections", &connections.reserved.to_string());
         base.settings.tell("lc_collate", &locale.collate);
         base.settings.tell("lc_ctype", &locale.ctype);
