@@ -52,7 +52,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     (
         "sql-pg-catalog",
-        &["sql-stats", "sql-jobs", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"],
+        &["sql-stats", "sql-jobs", "sql-subscribe-state", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"],
     ),
     ("sql-plan", &["sql-storage", "sql-catalog", "sql-functions", "sql-bind"]),
     ("sql-peers", &["kv-types", "txn", "sql-stats", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions"]),
@@ -60,6 +60,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-execute",
         &[
+            "sql-subscribe-state",
             "sql-peers",
             "sql-coordination",
             "sql-stats",

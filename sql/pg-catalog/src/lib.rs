@@ -42,6 +42,7 @@ pub use rows::{
     pg_role_limits, pg_stat_activity, pg_stat_gssapi, pg_stat_progress_create_index, pg_stat_replication, pg_stat_ssl,
     rows, statistics_view,
 };
+pub use rows::{SubscriptionsMaker, subscriptions_view};
 pub use selection::Selection;
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ mod sequence;
 mod shared_depend;
 mod statements;
 mod statistics;
+mod subscription_status;
 mod time_zones;
 mod user_types;
 mod view_action;
@@ -39,6 +40,7 @@ pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
 pub use role_limits::pg_role_limits;
 pub use roles::acl;
+pub use subscription_status::{SubscriptionsMaker, subscriptions_view};
 
 use std::borrow::Cow;
 
@@ -100,6 +102,7 @@ pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
         && table.name != "pg_language"
         && builtin::newer_rows(table).is_none()
         && lookup_maker(table).is_none()
+        && subscriptions_view(table).is_none()
         && maker(table).or(extension::maker(table)).is_none();
     is_constant.then(|| builtin::rows(table))
 }

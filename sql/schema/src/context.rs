@@ -25,7 +25,7 @@ use crate::state::DdlState;
 const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
 const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this JSON path");
 /// The system views that nodes of version 5 lack.
-const NEW_VIEWS: [&str; 2] = ["pg_backup_proofs", "pg_role_limits"];
+const NEW_VIEWS: [&str; 4] = ["pg_backup_proofs", "pg_role_limits", "pg_subscription_status", "pg_subscription_tables"];
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;

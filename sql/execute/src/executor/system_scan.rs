@@ -5,17 +5,20 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use sql_bind::tree::{ColumnId, Comparison, Expr, Op, Traits};
+use sql_catalog::SubscriptionDescriptor;
 use sql_catalog::pg_catalog::SystemTable;
 use sql_context::Row;
 use sql_pg_catalog::{
     CachedRows, Selection, constant_rows, pg_jobs, pg_locks, pg_stat_activity, pg_stat_progress_create_index,
 };
 use sql_plan::physical::PhysicalPlan;
+use sql_subscribe_state::Status;
 use sql_types::{Datum, PgType};
 
 use super::cursor::{Opened, Operator};
 use super::large_object_scan::LargeObjectScan;
 use super::{Execution, Result};
+use crate::Running;
 
 /// The work that building the rows of one relation counts as.
 const LOOKUP_STEPS: usize = 256;
@@ -98,6 +101,9 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         _ if let Some((request, make)) = sql_pg_catalog::statistics_view(table, &context) => {
             make(table, &context, super::counters::fetch(run.running, request).await)
         }
+        _ if let Some(make) = sql_pg_catalog::subscriptions_view(table) => {
+            make(table, &context, &Box::pin(subscriptions(run.running)).await?)
+        }
         "pg_prepared_xacts" => {
             let prepared = Box::pin(sql_catalog::prepared::list(&run.running.resources.database)).await?;
             sql_pg_catalog::pg_prepared_xacts(table, &context, &prepared)
@@ -109,6 +115,15 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         _ => return Ok(Source::Built(sql_pg_catalog::rows(table, &context, selection))),
     };
     Ok(Source::Built(live.into_iter().map(Cow::Owned).collect()))
+}
+
+/// Each subscription of the cluster with its status. The statement's snapshot has exactly the rows that these describe.
+async fn subscriptions(running: &Running) -> Result<Vec<(&SubscriptionDescriptor, Status)>> {
+    let catalog = &running.catalog;
+    let all = Vec::from_iter(catalog.databases().flat_map(|database| catalog.all::<SubscriptionDescriptor>(database.id)));
+    let ids = Vec::from_iter(all.iter().map(|subscription| subscription.id));
+    let statuses = sql_subscribe_state::statuses(&running.resources.database, &running.transaction, &ids).await?;
+    Ok(all.into_iter().zip(statuses).collect())
 }
 
 enum Source {
