@@ -28,6 +28,8 @@ pub struct Users {
     pub is_restricted: bool,
     /// Which of those two began last.
     pub innermost_restriction: Restriction,
+    /// The session applies a subscription's changes, whose statements stand for single rows.
+    pub is_applying: bool,
 }
 
 /// Rules for code that one role wrote and that runs in the session of another.

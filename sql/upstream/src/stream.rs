@@ -27,7 +27,7 @@ pub struct StreamOptions<'a> {
     pub publications: &'a [String],
     /// `origin = none`. Replicated transactions of publishers before version 16 arrive empty.
     pub omits_replicated: bool,
-    /// The connection counts as lost after this much silence. The publisher is asked to answer after half of it.
+    /// The connection counts as lost after this much silence. An idle publisher is asked to answer each status update.
     pub receive_timeout: Duration,
 }
 
@@ -223,7 +223,7 @@ impl ReplicationStream {
             output.put_u64(lsn);
         }
         output.put_i64(self.sent_time_us);
-        output.put_u8(u8::from(self.silence >= self.receive_timeout / 2));
+        output.put_u8(u8::from(self.silence >= STATUS_INTERVAL / 2));
     }
 
     async fn flush(&mut self) -> Result<(), SqlError> {

@@ -298,6 +298,8 @@ shortcuts! {
     BulkLoad = "bulk-load",
     /// A large COPY into an empty table fills new indexes.
     StagedCopy = "staged-copy",
+    /// A subscription applies many changes with one statement, and many transactions with one commit.
+    ApplyBatches = "apply-batches",
     /// The entries of an index that nobody else can see are ingested, without intents.
     BulkIndexBuild = "bulk-index-build",
     /// The entries of a new index are sorted in several runs.

@@ -171,7 +171,10 @@ fn new_value(
         };
     }
     let Some(value) = value else { return default_of(column, binder.context.catalog, binder.context.session) };
-    refuse_generated_update(column)?;
+    // A subscription repeats the values that the publisher's identity has generated.
+    if column.generated.is_some() || !binder.context.session.users.is_applying {
+        refuse_generated_update(column)?;
+    }
     let value = binder.expression(tree, value)?;
     binder.exprs.assign(value, column)
 }

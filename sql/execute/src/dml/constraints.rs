@@ -262,7 +262,8 @@ fn keys_of(events: &[(EventOrder, Row)]) -> Vec<&Row> {
 }
 
 async fn defer(running: &Running, checks: Checks) -> Result<(), SqlError> {
-    if !running.view.users.is_restricted {
+    // A subscription's commit has no caller to surprise, and checks no foreign keys.
+    if !running.view.users.is_restricted || running.view.users.is_applying {
         return running.deferred.add(checks, &running.memory);
     }
 

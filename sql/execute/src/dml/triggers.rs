@@ -93,13 +93,14 @@ impl Triggers {
 
     /// Fires the BEFORE STATEMENT triggers, unless another part of the statement has.
     pub(super) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
-        if pending.begin((self.table.id, self.event)) { self.fire_for_statement(running, true).await } else { Ok(()) }
+        let fires = pending.begin((self.table.id, self.event)) && !stands_for_rows(running);
+        if fires { self.fire_for_statement(running, true).await } else { Ok(()) }
     }
 
     /// Queues the AFTER STATEMENT triggers.
     pub(super) async fn end(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
         let mut calls = Vec::new();
-        for trigger in self.of_kind(false, false) {
+        for trigger in self.of_kind(false, false).filter(|_| !stands_for_rows(running)) {
             calls.extend(self.call(running, trigger, None, None).await?.map(|call| with_transition(call, pending)));
         }
         if calls.is_empty() { Ok(()) } else { pending.fire_after_statement((self.table.id, self.event), calls) }
@@ -245,4 +246,9 @@ pub(super) async fn fire(running: &Running, mut call: TriggerCall) -> Result<Opt
     // Without a change of role, the function may still use SET ROLE.
     call.role.take_if(|role| role.id == running.view.user().id);
     Ok(running.invoke(Invocation::Trigger(call)).await?.into_parts().0.into_iter().flatten().next())
+}
+
+/// Whether a subscription has made the statement of replicated rows, for which only row triggers fire.
+fn stands_for_rows(running: &Running) -> bool {
+    running.view.users.is_applying && running.is_outermost
 }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::{CatalogPart, IndexDescriptor, LockMode, Table};
+use sql_context::SessionView;
 use sql_error::{RetryScope, SqlError, code};
 use sql_execute::dml::pending::Pending;
 use sql_execute::dml::rules::Rules;
@@ -35,14 +36,14 @@ const LOCKING_MAX: Duration = Duration::from_millis(1_500);
 const LOOK_AGAIN: Duration = Duration::from_millis(25);
 
 /// Whether a table's rows can be written without a look at the table itself or any other, and one place suits them as well as another.
-pub fn may_stage(table: &Table) -> bool {
+pub fn may_stage(table: &Table, session: &SessionView) -> bool {
     let is_plain = |index: &IndexDescriptor| {
         !index.is_checked_afterwards()
             && index.bucket_count.is_none()
             && index.partitions.is_empty()
             && index.zone.is_empty()
     };
-    table.foreign_keys.is_empty()
+    (table.foreign_keys.is_empty() || session.is_replica())
         && !table.is_partitioned()
         && !table.calls_routines()
         && table.on_commit.is_none()

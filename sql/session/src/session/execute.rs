@@ -70,7 +70,7 @@ impl Session {
             Ok(mut outcome) => {
                 if let Outcome::CopyIn(copy) = &mut outcome
                     && is_alone
-                    && sql_schema::may_stage(copy.table())
+                    && sql_schema::may_stage(copy.table(), &self.view())
                     && self.local_history_start(copy.table().id).is_none()
                     && Shortcut::StagedCopy.is_enabled()
                 {
