@@ -52,11 +52,12 @@ pub use sql_stats::{StatementTrace, TraceSummary};
 pub use sql_types as types;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 9] = [
+pub const MUTANTS: [&[&str]; 10] = [
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_schedule::mutation::NAMES,
+    sql_subscribe::mutation::NAMES,
     sql_catalog::mutation::NAMES,
     sql_plan::mutation::NAMES,
     sql_execute::mutation::NAMES,

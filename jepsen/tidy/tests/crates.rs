@@ -48,11 +48,21 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-extensions", &[]),
     ("sql-catalog", &["kv-types", "txn", "sql-stats", "sql-storage", "sql-extensions"]),
     ("sql-destination", &["txn", "sql-jobs", "sql-catalog"]),
+    ("sql-subscribe", &["txn", "sql-jobs", "sql-subscribe-state", "sql-catalog", "sql-upstream"]),
     ("sql-functions", &["sql-storage", "sql-extensions", "sql-catalog"]),
     ("sql-bind", &["sql-parser", "sql-catalog", "sql-functions"]),
     (
         "sql-pg-catalog",
-        &["sql-stats", "sql-jobs", "sql-subscribe-state", "kv-types", "sql-parser", "sql-catalog", "sql-functions", "sql-bind"],
+        &[
+            "sql-stats",
+            "sql-jobs",
+            "sql-subscribe-state",
+            "kv-types",
+            "sql-parser",
+            "sql-catalog",
+            "sql-functions",
+            "sql-bind",
+        ],
     ),
     ("sql-plan", &["sql-storage", "sql-catalog", "sql-functions", "sql-bind"]),
     ("sql-peers", &["kv-types", "txn", "sql-stats", "sql-jobs", "sql-parser", "sql-catalog", "sql-functions"]),
@@ -132,6 +142,8 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-subscribe",
+            "sql-upstream",
             "sql-peers",
             "sql-coordination",
             "sql-storage",
@@ -157,6 +169,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql",
         &[
+            "sql-subscribe",
             "sql-peers",
             "sql-schedule",
             "sql-destination",

@@ -40,6 +40,7 @@ mod signals;
 mod statement_log;
 mod statement_trace;
 mod stoppable;
+mod subscriber;
 mod table_use;
 mod temporary;
 mod tracking;

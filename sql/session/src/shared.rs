@@ -222,6 +222,7 @@ impl Shared {
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups, sql_restore::plan_trials);
+        sql_subscribe::register(&shared.jobs, Shared::subscription_host(Arc::downgrade(shared)));
         protection::start(shared);
         garbage::start(shared);
         statistics::start(shared);

@@ -120,7 +120,8 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
 /// Each subscription of the cluster with its status. The statement's snapshot has exactly the rows that these describe.
 async fn subscriptions(running: &Running) -> Result<Vec<(&SubscriptionDescriptor, Status)>> {
     let catalog = &running.catalog;
-    let all = Vec::from_iter(catalog.databases().flat_map(|database| catalog.all::<SubscriptionDescriptor>(database.id)));
+    let all =
+        Vec::from_iter(catalog.databases().flat_map(|database| catalog.all::<SubscriptionDescriptor>(database.id)));
     let ids = Vec::from_iter(all.iter().map(|subscription| subscription.id));
     let statuses = sql_subscribe_state::statuses(&running.resources.database, &running.transaction, &ids).await?;
     Ok(all.into_iter().zip(statuses).collect())

@@ -29,7 +29,12 @@ fn pg_subscription_rel(table: &SystemTable, context: &Context, all: &Subscriptio
     let mut rows = Rows::new(table, ["srsubid", "srrelid", "srsubstate", "srsublsn"]);
     for (subscription, status) in all.iter().filter(|(own, _)| own.database_id == context.session.database_id) {
         for (id, state) in tables(context, status) {
-            rows.push([oid(subscription.id), oid(id), char(state.phase.code()), optional(state.copy_lsn.map(format_lsn))]);
+            rows.push([
+                oid(subscription.id),
+                oid(id),
+                char(state.phase.code()),
+                optional(state.copy_lsn.map(format_lsn)),
+            ]);
         }
     }
     rows.finish()
@@ -88,7 +93,8 @@ fn pg_subscription_status(table: &SystemTable, context: &Context, all: &Subscrip
     let roles = context.roles();
     for (subscription, Status { phase, control, progress, lag, .. }) in all {
         let failure = progress.failure.as_ref();
-        let lag = lag.map(|lag| Interval { months: 0, days: 0, micros: i64::try_from(lag.as_micros()).unwrap_or(i64::MAX) });
+        let lag =
+            lag.map(|lag| Interval { months: 0, days: 0, micros: i64::try_from(lag.as_micros()).unwrap_or(i64::MAX) });
         rows.push([
             oid(subscription.id),
             text(&subscription.name),
@@ -124,7 +130,8 @@ fn pg_stat_subscription(table: &SystemTable, _: &Context, all: &Subscriptions<'_
         ],
     );
     for (subscription, Status { phase, progress, .. }) in all {
-        let live = Some(progress).filter(|_| matches!(phase, Phase::CatchingUp | Phase::Streaming) && progress.pid.is_some());
+        let live =
+            Some(progress).filter(|_| matches!(phase, Phase::CatchingUp | Phase::Streaming) && progress.pid.is_some());
         rows.push([
             oid(subscription.id),
             text(&subscription.name),

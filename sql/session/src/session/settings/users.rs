@@ -55,6 +55,11 @@ impl Session {
 }
 
 impl Settings {
+    /// Sets [`Users::is_applying`] for good.
+    pub fn mark_as_applying(&mut self) {
+        self.put_users(Users { is_applying: true, ..self.base.users.clone() });
+    }
+
     pub(super) fn put_users(&mut self, users: Users) {
         let base = Arc::make_mut(&mut self.base);
         let is_superuser = users.role.as_ref().unwrap_or(&users.session).was_superuser;

@@ -1,0 +1,236 @@
+//! Runs the jobs of subscriptions on this node, with sessions that have no connection.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use async_methods::async_methods;
+use bytes::Bytes;
+use sql_catalog::{Catalog, SubscriptionDescriptor};
+use sql_context::{Restriction, RunAs, SessionView};
+use sql_error::{SqlError, code};
+use sql_execute::copy::CopyIn;
+use sql_subscribe::{Host, LocalSession, Purpose, Statement};
+use sql_upstream::Connection;
+use txn::Transaction;
+
+use super::settings::Entered;
+use super::{ExecuteOptions, Outcome, Prepared, Session};
+use crate::shared::Shared;
+
+const SETTINGS: [(&str, &str); 6] = [
+    ("search_path", ""),
+    ("session_replication_role", "replica"),
+    ("default_transaction_isolation", "read committed"),
+    ("statement_timeout", "0"),
+    ("lock_timeout", "0"),
+    ("application_name", "subscription"),
+];
+
+/// A session's prepared statements start anew at this number.
+const PREPARED_MAX: usize = 512;
+
+impl Shared {
+    /// The node, as the jobs of subscriptions use it. They do not keep it alive.
+    pub(crate) fn subscription_host(node: Weak<Shared>) -> Arc<dyn Host> {
+        Arc::new(Node(node))
+    }
+}
+
+struct Node(Weak<Shared>);
+
+struct Subscriber {
+    /// `None` only while it is dropped.
+    session: Option<Session>,
+    /// The subscription's OID.
+    subscription: u32,
+    /// By role and text.
+    prepared: BTreeMap<(u32, String), Arc<Prepared>>,
+    /// The COPY under way, and the switch to its role.
+    copy: Option<(Box<CopyIn>, Entered)>,
+}
+
+impl Node {
+    fn shared(&self) -> Result<Arc<Shared>, SqlError> {
+        self.0.upgrade().ok_or_else(|| SqlError::new(code::SYSTEM_ERROR, "the node is shutting down"))
+    }
+}
+
+#[async_methods]
+impl Host for Node {
+    async fn catalog(&self) -> Result<Arc<Catalog>, SqlError> {
+        let manager = self.shared()?.manager.clone();
+        manager.refresh().await?;
+        Ok(manager.current())
+    }
+
+    async fn connect(&self, subscription: &SubscriptionDescriptor) -> Result<Connection, SqlError> {
+        let catalog = self.shared()?.catalog();
+        let owner = catalog.user_of(subscription.owner)?;
+        let options = sql_upstream::ConnectOptions {
+            application_name: subscription.name.clone(),
+            user: owner.name,
+            requires_password: subscription.options.requires_password && !owner.was_superuser,
+            may_read_files: owner.was_superuser,
+        };
+        let dialer: Arc<dyn sql_upstream::Dialer> = Arc::new(sql_upstream::TcpDialer);
+        Connection::open(&dialer, &sql_upstream::ConnectionInfo::parse(&subscription.connection)?, &options).await
+    }
+
+    fn open(&self, subscription: &SubscriptionDescriptor, purpose: Purpose) -> Result<Box<dyn LocalSession>, SqlError> {
+        let shared = self.shared()?;
+        let catalog = shared.catalog();
+        let dropped = || SqlError::new(code::INVALID_CATALOG_NAME, "the subscription's database does not exist");
+        let database = catalog.database_by_id(subscription.database_id).ok_or_else(dropped)?;
+
+        let mut session = Session::new(shared.clone(), catalog.user_of(subscription.owner)?, database)?;
+        for (name, value) in SETTINGS {
+            session.settings.set(name, Some(value), false, &mut Vec::new())?;
+        }
+        if purpose == Purpose::Apply {
+            session.settings.mark_as_applying();
+        }
+        session.settings.begin(&database.locale, false, shared.connection_slots.limits, &shared.reported_settings);
+        session.rest();
+
+        let (session, prepared) = (Some(session), BTreeMap::new());
+        Ok(Box::new(Subscriber { session, subscription: subscription.id, prepared, copy: None }))
+    }
+}
+
+impl Subscriber {
+    fn session(&self) -> &Session {
+        self.session.as_ref().expect("it has not been dropped")
+    }
+
+    fn session_mut(&mut self) -> &mut Session {
+        self.session.as_mut().expect("it has not been dropped")
+    }
+
+    /// Switches to a role. As in PostgreSQL, that is security-restricted unless the role could become the session's anyway.
+    fn enter(&mut self, role: u32) -> Result<Entered, SqlError> {
+        let session = self.session_mut();
+        let (catalog, activity) = (session.catalog(), &session.activity);
+        let is_trusted = catalog.may_become(role, activity.user.id, activity.database_id);
+        let restriction = if is_trusted { Restriction::None } else { Restriction::SecurityRestricted };
+        session.settings.enter(RunAs { role: Some(catalog.user_of(role)?), settings: &[], restriction }, None)
+    }
+
+    fn leave(&mut self, entered: Entered) {
+        let session = self.session_mut();
+        session.settings.leave(entered, &mut Vec::new());
+        session.take_notices();
+        session.take_parameter_changes();
+    }
+
+    /// Executes a statement as the current role. `is_alone` promises that its transaction has no other.
+    async fn run(&mut self, statement: Statement, is_alone: bool) -> Result<Outcome, SqlError> {
+        let (types, values): (Vec<_>, Vec<_>) =
+            statement.params.into_iter().map(|(ty, value)| (Some(ty), value)).unzip();
+        let key = (statement.role, statement.sql);
+        let cached = self.prepared.get(&key).filter(|prepared| prepared.given == types).cloned();
+
+        let session = self.session_mut();
+        let options = ExecuteOptions {
+            end_of_implicit: is_alone,
+            cancel: session.termination().clone(),
+            ..ExecuteOptions::default()
+        };
+        if let Some(prepared) = cached {
+            return Box::pin(session.execute(&prepared, values, options)).await;
+        }
+
+        let parsed =
+            session.parse(&key.1)?.pop().ok_or_else(|| SqlError::internal("a subscription's statement is empty"))?;
+        let prepared = Box::pin(session.prepare(&parsed, &types, &options)).await?;
+        let outcome = Box::pin(session.execute(&prepared, values, options)).await;
+        if self.prepared.len() >= PREPARED_MAX {
+            self.prepared.clear();
+        }
+        self.prepared.insert(key, prepared);
+        outcome
+    }
+}
+
+#[async_methods]
+impl LocalSession for Subscriber {
+    fn pid(&self) -> i32 {
+        self.session().activity.backend_pid.cast_signed()
+    }
+
+    fn catalog(&self) -> Arc<Catalog> {
+        self.session().catalog()
+    }
+
+    fn view(&self) -> Arc<SessionView> {
+        self.session().view()
+    }
+
+    async fn execute(&mut self, statement: Statement) -> Result<u64, SqlError> {
+        let entered = self.enter(statement.role)?;
+        let mut count = 0;
+        match self.run(statement, false).await? {
+            Outcome::Command { tag } => count = tag.rsplit(' ').next().and_then(|rows| rows.parse().ok()).unwrap_or(0),
+            Outcome::Rows { mut rows, .. } => {
+                while let Some(batch) = rows.next().await? {
+                    count += batch.len() as u64;
+                }
+            }
+            _ => return Err(SqlError::internal("a subscription's statement has an unexpected result")),
+        }
+        self.leave(entered);
+        Ok(count)
+    }
+
+    async fn begin_copy(&mut self, statement: Statement) -> Result<(), SqlError> {
+        let entered = self.enter(statement.role)?;
+        let Outcome::CopyIn(copy) = self.run(statement, true).await? else { return Err(no_copy()) };
+        self.copy = Some((copy, entered));
+        Ok(())
+    }
+
+    async fn write_copy(&mut self, data: Bytes) -> Result<(), SqlError> {
+        let (Some(session), Some((copy, _))) = (&mut self.session, &mut self.copy) else { return Err(no_copy()) };
+        let cancel = session.termination().clone();
+        session.write_copy(copy, data, &cancel).await?;
+        session.take_notices();
+        Ok(())
+    }
+
+    async fn finish_copy(&mut self) -> Result<(), SqlError> {
+        let (copy, entered) = self.copy.take().ok_or_else(no_copy)?;
+        let session = self.session_mut();
+        let cancel = session.termination().clone();
+        session.finish_copy(*copy, &cancel).await?;
+        self.leave(entered);
+        Ok(())
+    }
+
+    async fn transaction(&mut self) -> Result<Arc<Transaction>, SqlError> {
+        Ok(self.session_mut().handle().await?.transaction.clone())
+    }
+
+    async fn commit(&mut self, origin_lsn: u64) -> Result<(), SqlError> {
+        let name = format!("pg_{}", self.subscription);
+        let session = self.session_mut();
+        let _ = (name, origin_lsn);
+
+        // Ending the block leaves an implicit transaction, which the sync commits.
+        session.open.explicit = false;
+        session.sync().await
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.copy = None;
+        let Some(mut session) = self.session.take() else { return };
+        session.shared.tasks.clone().spawn("close a subscription's session", async move {
+            session.fail().await;
+            session.close().await;
+        });
+    }
+}
+
+fn no_copy() -> SqlError {
+    SqlError::internal("a subscription's session has no COPY")
+}
