@@ -72,6 +72,11 @@ impl Database {
         Ok(self.gateway.hlc.now()?)
     }
 
+    /// No commit that has been acknowledged on any node has a later timestamp.
+    pub fn uncertainty_limit(&self) -> Timestamp {
+        self.gateway.hlc.uncertainty_limit()
+    }
+
     /// How far behind [`Database::now`] a read must lie for any follower that is in touch with its leaseholder to serve it.
     pub fn follower_read_delay(&self) -> Duration {
         // This clock may be two errors ahead of true time, and the leaseholder's two behind.

@@ -51,6 +51,7 @@ mod savepoint;
 mod send;
 mod start;
 mod trace;
+mod trailer;
 mod write;
 
 use std::collections::BTreeSet;
@@ -75,6 +76,7 @@ pub use nested::{NestedStatement, ReadOn, StatementView};
 pub use outcome::Outcome;
 pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
 pub use savepoint::{LockMark, Savepoint, StillHeld};
+pub use trailer::Trailer;
 
 use crate::assumptions::Assumptions;
 use crate::buffer::WriteBuffer;
@@ -121,6 +123,7 @@ pub struct Transaction {
     stopped_waiting: tokio::sync::Notify,
     bulk: Bulk,
     local: OnceLock<local::Local>,
+    trailer: OnceLock<Arc<dyn Trailer>>,
     /// See [`Transaction::rounds`].
     rounds: AtomicU32,
     cost: Mutex<Cost>,
@@ -258,6 +261,7 @@ impl Transaction {
             stopped_waiting: tokio::sync::Notify::new(),
             bulk: Bulk::default(),
             local: OnceLock::new(),
+            trailer: OnceLock::new(),
             rounds: AtomicU32::new(0),
             cost: Mutex::default(),
             region_trace: Mutex::default(),

@@ -159,7 +159,7 @@ impl Transaction {
     }
 
     /// Completes postponed work. Returns whether there are writes, and whether some are intents already.
-    async fn begin_commit(&self) -> Result<(bool, bool), Error> {
+    async fn begin_commit(&self, is_prepared: bool) -> Result<(bool, bool), Error> {
         self.finish_bulk().await?;
         self.seal_local().await?;
 
@@ -171,6 +171,7 @@ impl Transaction {
         };
         if wrote {
             self.buffer_outcome()?;
+            self.buffer_trailer(is_prepared)?;
         }
         Ok((wrote, spilled))
     }
@@ -179,7 +180,7 @@ impl Transaction {
         if !self.may_commit_conditionally() {
             self.verify_assumptions().await?;
         }
-        let (wrote, spilled) = self.begin_commit().await?;
+        let (wrote, spilled) = self.begin_commit(false).await?;
         self.state.lock().enter_commit();
         if !wrote {
             self.deadline().await?;

@@ -63,7 +63,7 @@ impl Transaction {
 
     async fn try_prepare(&self) -> Result<(), Error> {
         self.verify_assumptions().await?;
-        let (wrote, _) = self.begin_commit().await?;
+        let (wrote, _) = self.begin_commit(true).await?;
         let writes = wrote || self.buffer_outcome()?;
         self.state.lock().enter_commit();
         if !wrote {
