@@ -50,8 +50,8 @@ pub use settings::Settings;
 pub use transaction::{
     Announcement, COMMIT_WINDOW, CheckMark, CommitOutcome, ConcurrentStatements, Expiration, GetOptions, HeldLocks,
     LeafInput, LeafOutput, LeasedReads, LockMark, NestedStatement, Outcome, OwnWrites, Page, PreparedTxn, ReadKind,
-    ReadOn, Recheck, Revalidated, RowKeys, Savepoint, ScanRequest, StatementMark, StatementView, StillHeld,
-    Trailer, Transaction, TxnOptions, WaitPolicy,
+    ReadOn, Recheck, Revalidated, RowKeys, Savepoint, ScanRequest, StatementMark, StatementView, StillHeld, Trailer,
+    Transaction, TxnOptions, WaitPolicy,
 };
 
 // Of the crates below, only what this one's own signatures name.

@@ -47,6 +47,8 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql-storage", &["kv-types"]),
     ("sql-extensions", &[]),
     ("sql-catalog", &["kv-types", "txn", "sql-stats", "sql-storage", "sql-extensions"]),
+    ("sql-changes", &["kv-types", "txn", "sql-catalog"]),
+    ("sql-slots", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-changes"]),
     ("sql-destination", &["txn", "sql-jobs", "sql-catalog"]),
     ("sql-subscribe", &["txn", "sql-jobs", "sql-subscribe-state", "sql-catalog", "sql-upstream"]),
     ("sql-functions", &["sql-storage", "sql-extensions", "sql-catalog"]),
@@ -71,6 +73,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql-execute",
         &[
             "sql-subscribe-state",
+            "sql-changes",
             "sql-peers",
             "sql-coordination",
             "sql-stats",
@@ -144,6 +147,8 @@ const EDGES: &[(&str, &[&str])] = &[
         &[
             "sql-subscribe",
             "sql-upstream",
+            "sql-changes",
+            "sql-slots",
             "sql-peers",
             "sql-coordination",
             "sql-storage",

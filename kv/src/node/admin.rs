@@ -228,6 +228,9 @@ pub trait Admin: Send + Sync + 'static {
     /// The cluster's settings, as this node knows them.
     fn settings(&self) -> Vec<SettingInfo>;
 
+    /// Their values.
+    fn setting_values(&self) -> crate::settings::ClusterValues;
+
     /// Changes a setting of the cluster; `None` for what it is when nobody says otherwise. Other nodes hear of it within
     /// [`crate::Settings::liveness_interval_ms`].
     ///
@@ -453,6 +456,10 @@ impl Admin for Shared {
         let mut settings = self.registry.cluster().get().all();
         settings.extend(Upgrade(self).settings());
         settings
+    }
+
+    fn setting_values(&self) -> crate::settings::ClusterValues {
+        self.registry.cluster().get()
     }
 
     fn cluster_version(&self) -> ClusterVersion {

@@ -5,7 +5,8 @@
 //!   \x01 k <key> <what> …            by key: descriptor, transaction and merge records, locks      plain engine keys
 //!   \x02 <end key>                   directory: end key of a range → its descriptor               versioned
 //!   \x03 <kind> …                    system: liveness, nodes, counters, settings, zones, jobs,    versioned
-//!                                    ranges by their IDs, the cluster version, protected timestamps
+//!                                    ranges by their IDs, the cluster version, protected timestamps,
+//!                                    the change log and its slots
 //!   \x04 <table> <index> …           rows and index entries                                       versioned
 //! ```
 //!
@@ -248,6 +249,11 @@ pub fn zones(owner: u64) -> Bytes {
 /// The [`ProtectionRecord`](crate::protection::ProtectionRecord) of a job.
 pub fn protection(owner: u64) -> Bytes {
     system(b'p', owner)
+}
+
+/// The record that keeps change records until they are in the change log. Jobs have lower owners.
+pub fn change_log_protection() -> Bytes {
+    protection((1 << 62) - 1)
 }
 
 /// The record of the long queries on a node. Jobs have lower owners, and schedules higher ones.

@@ -38,7 +38,8 @@ pub const NUM_REPLICAS: &str = "num_replicas";
 pub const NUM_VOTERS: &str = "num_voters";
 const RANGE_MIN_BYTES: &str = "range_min_bytes";
 const RANGE_MAX_BYTES: &str = "range_max_bytes";
-const GC_TTL_SECONDS: &str = "gc.ttlseconds";
+/// The name of [`Zone::gc_ttl`].
+pub const GC_TTL_SECONDS: &str = "gc.ttlseconds";
 /// The name of [`Zone::constraints`].
 pub const CONSTRAINTS: &str = "constraints";
 /// The name of [`Zone::voter_constraints`].

@@ -178,6 +178,12 @@ pub struct DatabaseDescriptor {
     /// The privileges on built-in objects in it.
     #[serde(rename = "built_in_acls", default, skip_serializing_if = "BuiltInAcls::is_empty")]
     pub built_in_acls: BuiltInAcls,
+    /// What its replication slots need. Copies of the database have none.
+    #[serde(rename = "captures", default, skip_serializing_if = "Vec::is_empty")]
+    pub captures: Vec<crate::Capture>,
+    /// It has had captures. Its zones then cover its change records, whose old versions outlive the slots.
+    #[serde(rename = "has_change_records", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_change_records: bool,
     /// What COMMENT ON has said of it.
     #[serde(rename = "comment", default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
@@ -402,6 +408,8 @@ impl DatabaseDescriptor {
             settings: Vec::new(),
             default_privileges: Vec::new(),
             built_in_acls: BuiltInAcls::default(),
+            captures: Vec::new(),
+            has_change_records: false,
             locale: Locale::default(),
             connection_limit: None,
             template_flag: None,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LockMode, TableUse};
+use crate::{ANY_TABLE, LockMode, TableUse};
 
 /// A node's lease on the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +29,11 @@ impl OlderPin {
     /// Whether it began before `version`, and conflicts with one of these uses.
     pub fn blocks(&self, version: u64, wanted: &[TableUse]) -> bool {
         let OlderPin(table, since, held) = self;
-        *since < version && wanted.iter().any(|(id, mode)| id == table && held.conflicts_with(*mode))
+        *since < version && blocks((*table, *held), wanted)
     }
+}
+
+/// Whether a use conflicts with one of the wanted ones.
+pub(super) fn blocks((table, held): TableUse, wanted: &[TableUse]) -> bool {
+    wanted.iter().any(|(id, mode)| (*id == table || *id == ANY_TABLE) && held.conflicts_with(*mode))
 }

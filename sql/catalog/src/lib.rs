@@ -47,6 +47,7 @@
 
 pub mod backup_proofs;
 mod built_in_trigger;
+mod captures;
 mod deadlock;
 pub mod definition;
 pub mod dependency;
@@ -96,6 +97,7 @@ mod writer;
 mod zones;
 
 pub use built_in_trigger::BuiltInTrigger;
+pub use captures::{ANY_TABLE, Capture, CaptureScope, LOGICAL_REPLICATION, change_records_prefix, change_records_span};
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,

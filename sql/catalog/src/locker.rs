@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_context::SessionBase;
-use sql_error::{SqlError, code};
+use sql_error::{RetryScope, SqlError, code};
 use txn::Transaction;
 
 use crate::deadlock::Detector;
@@ -72,7 +72,8 @@ impl Locker<'_> {
         let is_contended = new.iter().any(|wanted| is_contended(&current, *wanted));
         let outcome = match is_contended.then(|| self.find_blocked(&current, new)).flatten() {
             None if !is_current => {
-                new.iter().try_for_each(|(id, _)| self.pin.check_current(*id, &current)).map(|()| None)
+                let tables = new.iter().try_for_each(|(id, _)| self.pin.check_current(*id, &current));
+                tables.and_then(|()| self.check_captures(new, &current)).map(|()| None)
             }
             blocked => Ok(blocked),
         };
@@ -86,6 +87,21 @@ impl Locker<'_> {
         }
         self.pin.turn = None;
         Ok(None)
+    }
+
+    /// Fails if a write was planned before a replication slot was created, which may have stopped waiting for writers.
+    fn check_captures(&self, new: &[TableUse], current: &Catalog) -> Result<(), SqlError> {
+        let id = self.session.activity.database_id;
+        let Some((known, current)) = self.pin.committed().database_by_id(id).zip(current.database_by_id(id)) else {
+            return Ok(());
+        };
+        let writes = new.iter().any(|(_, mode)| mode.conflicts_with(LockMode::Share));
+        if !writes || current.captures.iter().all(|capture| known.captures.contains(capture)) {
+            return Ok(());
+        }
+
+        let message = "could not serialize access: a replication slot was created during the statement";
+        Err(SqlError::new(code::SERIALIZATION_FAILURE, message).retrying(RetryScope::Statement))
     }
 
     /// The last of some new uses that must wait for a strong lock.

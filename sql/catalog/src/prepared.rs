@@ -157,9 +157,7 @@ impl Entry {
     }
 
     pub(crate) fn blocks(&self, wanted: &[TableUse]) -> bool {
-        self.tables
-            .iter()
-            .any(|(table, held)| wanted.iter().any(|(id, mode)| id == table && held.conflicts_with(*mode)))
+        self.tables.iter().any(|held| crate::lease::blocks(*held, wanted))
     }
 }
 

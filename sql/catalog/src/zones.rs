@@ -94,6 +94,10 @@ fn database_spans(catalog: &Catalog, database_id: u32) -> Vec<SpanConfig> {
         spans.push(span(system_span(), [(SURVIVAL_GOAL.to_owned(), Survival::Region.name().to_owned())].into()));
     }
 
+    if database.has_change_records {
+        spans.extend(derive::of_change_records(database));
+    }
+
     let mut tables: Vec<SpanConfig> = Vec::new();
     for table in catalog.stored_tables(database_id) {
         let zones = TableZones { catalog, database, table };

@@ -49,6 +49,8 @@ pub struct Resources {
     pub peers: Arc<Peers>,
     /// Transaction IDs and their snapshots.
     pub(crate) transaction_ids: Arc<TransactionIds>,
+    /// Records changes for logical replication.
+    pub recorder: sql_changes::Recorder,
     /// Where work runs that outlives its statement.
     pub tasks: clock::Tasks,
     /// The node's cumulative statistics.
@@ -85,6 +87,7 @@ impl Resources {
         peers.serve_statistics(stats.clone(), database.clone(), apart.clone());
         Ok(Resources {
             transaction_ids: TransactionIds::start(database.clone(), peers.clone()),
+            recorder: sql_changes::Recorder::new(database.clone()),
             database,
             apart,
             stats,

@@ -84,6 +84,11 @@ pub trait ClusterView: PeerNetwork {
     /// The settings of the cluster.
     fn settings(&self) -> Vec<SettingView>;
 
+    /// The setting `max_slot_wal_keep_size`, if there is a limit.
+    fn slot_keep_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Changes a cluster setting; `None` resets it.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ mod garbage;
 mod job_cluster;
 mod protection;
 mod session_view;
+mod slot_cluster;
 mod statistics;
 
 pub(crate) use session_view::view_of;
@@ -116,6 +117,8 @@ pub struct Shared {
     pub backups: Arc<sql_backup::Node>,
     /// Runs backup schedules.
     pub scheduler: Arc<sql_schedule::Scheduler>,
+    /// The replication slots and their log.
+    pub slots: Arc<sql_slots::Slots>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
@@ -197,6 +200,7 @@ impl Shared {
             uuid_clock,
             large_object_ids: Default::default(),
             scheduler: sql_schedule::Scheduler::start(&backups),
+            slots: slot_cluster::start(&backups),
             backups,
             region: region_of(&*cluster, node_id),
             database,

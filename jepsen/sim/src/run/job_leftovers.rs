@@ -35,7 +35,7 @@ async fn look(cluster: &SimCluster) -> Result<()> {
         jobs.database().begin(TxnOptions::default())?.scan(&ScanRequest::over(start, end)).await
     };
     let mut protections = scan(keys::system_span(b'p')).await?.rows;
-    protections.retain(|row| !keys::is_reader_protection(&row.key));
+    protections.retain(|row| !keys::is_reader_protection(&row.key) && row.key != keys::change_log_protection());
     ensure!(protections.is_empty(), "protected timestamps remain: {protections:?}");
 
     // A lost node's readers hold garbage collection back until the node counts as dead.

@@ -58,6 +58,8 @@ pub struct ClusterValues {
     pub cut_off_service_ms: u64,
     /// The lead time of GLOBAL ranges, in milliseconds; 0 to derive it from measurements.
     pub global_lead_ms: u64,
+    /// How many bytes of changes a replication slot may retain before it is lost; 0 for no limit.
+    pub slot_keep_bytes: u64,
 }
 
 /// A name that no setting has, or a value that does not fit it.
@@ -209,6 +211,13 @@ const DEFINITIONS: &[Definition] = &[
             after_ms.map(|after_ms| values.node_dead_after_ms = after_ms)
         },
     },
+    Definition {
+        name: SLOT_KEEP_SIZE,
+        description: "how far a replication slot may fall behind before it is lost: a number of bytes, 0 for no limit",
+        expected: "expected a number of bytes, such as 8GiB; 0 for no limit",
+        show: |values| words_of_bytes(values.slot_keep_bytes),
+        set: |values, text| parse_bytes(text).map(|bytes| values.slot_keep_bytes = bytes),
+    },
 ];
 
 /// The feature that must be active before a setting may be changed, if older binaries do not know the setting.
@@ -217,10 +226,13 @@ pub fn feature_of(name: &str) -> Option<Feature> {
         TIME_UNTIL_STORE_DEAD => Some(Feature::TIME_UNTIL_STORE_DEAD),
         CUT_OFF_SERVICE | GLOBAL_LEAD => Some(Feature::REGIONS),
         LOAD_QPS_FLOOR => Some(Feature::v6("cluster setting \"kv.allocator.load_qps_floor\"")),
+        SLOT_KEEP_SIZE => Some(Feature::v6("cluster setting \"max_slot_wal_keep_size\"")),
         _ => None,
     }
 }
 
+/// The name of [`ClusterValues::slot_keep_bytes`].
+const SLOT_KEEP_SIZE: &str = "max_slot_wal_keep_size";
 /// The name of [`ClusterValues::replication_factor`].
 pub const REPLICATION_FACTOR: &str = "cluster.replication_factor";
 /// The name of [`ClusterValues::check_interval_ms`].
@@ -256,6 +268,7 @@ impl ClusterValues {
             node_dead_after_ms: 0,
             global_lead_ms: 0,
             cut_off_service_ms: 3_600_000,
+            slot_keep_bytes: 8 << 30,
         }
     }
 

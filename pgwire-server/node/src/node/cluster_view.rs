@@ -258,6 +258,10 @@ impl ClusterView for View {
         settings.map(view).collect()
     }
 
+    fn slot_keep_bytes(&self) -> Option<u64> {
+        Some(self.0.upgrade()?.setting_values().slot_keep_bytes).filter(|bytes| *bytes > 0)
+    }
+
     async fn set_setting(&self, name: &str, value: Option<&str>) -> Result<(), SqlError> {
         self.admin()?.set_setting(name, value).await.map_err(|error| match error {
             SettingError::Invalid(InvalidSetting::Unknown(name)) => SqlError::no_cluster_setting(&name),

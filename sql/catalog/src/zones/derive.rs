@@ -6,14 +6,14 @@
 use bytes::Bytes;
 use kv_types::keys::prefix_end;
 use kv_types::zone::{
-    CONSTRAINTS, Constraints, GLOBAL_READS, HOME_REGION, LEASE_PREFERENCES, NUM_REPLICAS, NUM_VOTERS, SURVIVAL_GOAL,
-    SpanConfig, Survival, VOTER_CONSTRAINTS, ZoneOptions,
+    CONSTRAINTS, Constraints, GC_TTL_SECONDS, GLOBAL_READS, HOME_REGION, LEASE_PREFERENCES, NUM_REPLICAS, NUM_VOTERS,
+    SURVIVAL_GOAL, SpanConfig, Survival, VOTER_CONSTRAINTS, ZoneOptions,
 };
 use sql_storage::{KeyColumn, encode_key};
 
 use crate::{
     Catalog, DatabaseDescriptor, DatabaseRegions, IndexDescriptor, IndexKeys, Placement, SurvivalGoal, TableDescriptor,
-    TableLocality,
+    TableLocality, change_records_prefix,
 };
 
 impl DatabaseRegions {
@@ -54,6 +54,21 @@ impl DatabaseRegions {
         ];
         options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
+}
+
+/// The zones of a database's change records: they are placed like its rows, but keep their own short history.
+pub(super) fn of_change_records(database: &DatabaseDescriptor) -> Vec<SpanConfig> {
+    let config = |region: Option<&String>| {
+        let start = change_records_prefix(database.id, region.map(String::as_str));
+        let derived = database
+            .regions
+            .iter()
+            .flat_map(|regions| regions.zone(&TableLocality::Region(region.unwrap_or(&regions.primary).clone())));
+        let inherited = database.zone.clone().into_iter().filter(|(name, _)| name != GC_TTL_SECONDS);
+        SpanConfig { end: prefix_end(&start), start: start.into(), options: inherited.chain(derived).collect() }
+    };
+    let regions = database.regions.iter().flat_map(|regions| &regions.names);
+    std::iter::once(None).chain(regions.map(Some)).map(config).collect()
 }
 
 /// A table with the database that it inherits from.

@@ -239,8 +239,16 @@ fn database(golden: &mut Golden) -> DatabaseDescriptor {
         settings: vec![("timezone".into(), "UTC".into())],
         default_privileges: vec![golden.json("DefaultPrivileges", defaults)],
         built_in_acls: BuiltInAcls::default(),
+        captures: Vec::new(),
+        has_change_records: false,
         comment: comment(),
     };
+    golden.json_variants(variants!(CaptureScope: Published, AllTables, Tables(vec![7])));
+    let capture = golden.json("Capture", Capture { slot: "s".into(), created_ns: 1, scope: CaptureScope::Published });
+    golden.json(
+        "DatabaseDescriptor, with a slot",
+        DatabaseDescriptor { captures: vec![capture], has_change_records: true, ..database.clone() },
+    );
     let locale = golden.json("Locale", sql_catalog::Locale::new(Some("C".into()), None));
     golden.json("DatabaseDescriptor, with a locale", DatabaseDescriptor { locale, ..database.clone() });
     golden.json(

@@ -15,7 +15,8 @@ visit_fields! {
     DatabaseDescriptor {
         ids: [id: Own, owner: Role],
         nested: [acl, regions, default_privileges, built_in_acls],
-        plain: [name, zone, locale, connection_limit, template_flag, refuses_connections, settings, comment]
+        plain: [name, zone, locale, connection_limit, template_flag, refuses_connections, settings, captures,
+            has_change_records, comment]
     }
     DatabaseRegions { ids: [type_id: Reference], nested: [], plain: [names, primary, survival, placement] }
     SchemaDescriptor { ids: [id: Own, database_id: Reference, owner: Role], nested: [acl], plain: [name, comment] }

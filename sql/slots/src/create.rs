@@ -1,0 +1,141 @@
+//! Creates a slot: turns recording on, waits for older writers, and then takes the snapshot.
+//!
+//! ```text
+//!   T writes, unrecorded ──────────────────▶ T commits
+//!        recording is on ─▶ wait for T ─────────────────▶ log all up to now ─▶ snapshot and first LSN
+//! ```
+
+use std::sync::Arc;
+
+use sql_catalog::{ANY_TABLE, Capture, CaptureScope, DatabaseDescriptor, Descriptor, JobLocks, LockMode};
+use sql_error::{RetryScope, SqlError, code};
+use txn::Timestamp;
+
+use crate::claim::{Claim, LEASE};
+use crate::log::Log;
+use crate::mutation::{self, Mutant};
+use crate::slot::{self, Stored};
+use crate::slots::Slots;
+
+/// Each slot is named in its database's descriptor.
+const SLOTS_MAX: usize = 256;
+
+const NAME_BYTES_MAX: usize = 63;
+const ATTEMPTS: u32 = 20;
+
+const CONFIGURATION_LIMIT_EXCEEDED: &str = "53400";
+const INVALID_NAME: &str = "42602";
+
+/// A slot to be created.
+#[derive(Clone, Debug)]
+pub struct NewSlot {
+    /// Its name.
+    pub name: String,
+    /// The OID of its database.
+    pub database: u32,
+    /// The name of its output plugin.
+    pub plugin: String,
+    /// The tables that it needs.
+    pub scope: CaptureScope,
+    /// It ends with its claim.
+    pub is_temporary: bool,
+    /// The process ID of the session that creates it.
+    pub pid: i32,
+}
+
+impl Slots {
+    /// Creates and claims a slot. Its stream starts exactly after the returned snapshot. Dropping the future removes it.
+    ///
+    /// REQUIRES: the caller's transaction has written nothing, because this waits for all that have.
+    ///
+    /// # Errors
+    /// 42602, 42622, 42710 and 53400 as in PostgreSQL; 0A000 until the upgrade is finalized.
+    pub async fn create(&self, new: NewSlot) -> Result<(Claim, Timestamp), SqlError> {
+        self.cluster.require_slots()?;
+        check_name(&new.name)?;
+        self.start_sequencer().await?;
+
+        let claim = Claim::new(&self.log.database, &new.name, new.pid)?;
+        let mut locks = JobLocks::new(&self.manager, &Arc::default(), &[]);
+        let mut attempts = 1;
+        while let Err(error) = Box::pin(start_recording(&mut locks, &new, &claim)).await {
+            if error.retry == RetryScope::None || attempts == ATTEMPTS {
+                return Err(error);
+            }
+            attempts += 1;
+        }
+
+        if !mutation::is(Mutant::SlotBeforeWritersDrain) {
+            Box::pin(locks.wait_for_older_users(ANY_TABLE, LockMode::Share, None)).await?;
+        }
+        let drained = self.log.database.uncertainty_limit();
+        let state = self.log.advance(drained).await?.ok_or_else(|| SqlError::internal("the change log is missing"))?;
+        assert!(state.resolved >= drained, "slot_starts_at_snapshot: the snapshot may miss an unrecorded commit");
+
+        claim.held.update(|slot| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary)).await?;
+        claim.held.check()?;
+        Ok((claim, state.resolved))
+    }
+}
+
+/// Stores the slot together with its capture. Returns once every node has that.
+async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> Result<(), SqlError> {
+    let mut step = locks.begin().await?;
+    let found = step.catalog().database_by_id(new.database);
+    let mut database = DatabaseDescriptor::clone(found.ok_or_else(|| {
+        SqlError::new(code::INVALID_CATALOG_NAME, format!("database with OID {} does not exist", new.database))
+    })?);
+
+    let created_ns = claim.held.holder.since.wall_ns;
+    database.captures.retain(|capture| capture.slot != new.name);
+    database.captures.push(Capture { slot: new.name.clone(), created_ns, scope: new.scope.clone() });
+    database.has_change_records = true;
+    // First, because it may wait for DDL, and the sequencer needs the lock on the state.
+    step.put(Descriptor::Database(database)).await?;
+
+    let transaction = step.transaction.clone();
+    let state = Log::open(&transaction).await?;
+    let now = claim.held.database.now()?;
+    let is_taken = |slot: Stored| !slot.is_temporary || slot.holder_at(now).is_some();
+    if Stored::lock(&transaction, &new.name).await?.is_some_and(is_taken) {
+        return Err(SqlError::new(code::DUPLICATE_OBJECT, format!("replication slot \"{}\" already exists", new.name)));
+    }
+    let reader = claim.held.database.begin(txn::TxnOptions::default())?;
+    reader.set_non_blocking(true);
+    if slot::all(&reader).await?.len() >= SLOTS_MAX {
+        let error = SqlError::new(CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use");
+        return Err(error.hint(format!("Drop one: a cluster can have {SLOTS_MAX}.")));
+    }
+
+    let slot = Stored {
+        name: new.name.clone(),
+        database: new.database,
+        plugin: new.plugin.clone(),
+        is_temporary: true,
+        confirmed: state.end,
+        is_lost: false,
+        holder: Some(claim.held.holder),
+        held_until: now.plus(LEASE),
+        created_ns,
+    };
+    slot.put(&transaction).await?;
+    locks.commit(step).await?;
+    claim.held.stored(slot);
+    Ok(())
+}
+
+fn check_name(name: &str) -> Result<(), SqlError> {
+    let refuse = |code, problem: &str| SqlError::new(code, format!("replication slot name \"{name}\" {problem}"));
+    if name.is_empty() {
+        return Err(refuse(INVALID_NAME, "is too short"));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return Err(refuse(code::NAME_TOO_LONG, "is too long"));
+    }
+    if !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
+        return Err(refuse(INVALID_NAME, "contains invalid character").hint(
+            "Replication slot names may only contain lower case letters, numbers, and the underscore character.",
+        ));
+    }
+    Ok(())
+}
