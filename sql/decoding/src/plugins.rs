@@ -1,0 +1,35 @@
+//! Finds an output plugin by its name.
+
+use sql_catalog::CaptureScope;
+use sql_catalog::pg_catalog::Context;
+use sql_error::{SqlError, code};
+
+use crate::output::{Plugin, PluginOption};
+use crate::pgoutput::Pgoutput;
+
+/// The tables whose changes a slot of this plugin needs.
+///
+/// # Errors
+/// 58P01 for an unknown plugin.
+pub fn scope_of(plugin: &str) -> Result<CaptureScope, SqlError> {
+    match plugin {
+        "pgoutput" => Ok(CaptureScope::Published),
+        _ => Err(unknown(plugin)),
+    }
+}
+
+/// Starts a plugin for one reader.
+///
+/// # Errors
+/// 58P01 for an unknown plugin; 22023, 42601 or 0A000 for its options.
+pub fn open(plugin: &str, options: &[PluginOption], context: &Context) -> Result<Box<dyn Plugin>, SqlError> {
+    match plugin {
+        "pgoutput" => Ok(Box::new(Pgoutput::open(options, context)?)),
+        _ => Err(unknown(plugin)),
+    }
+}
+
+fn unknown(plugin: &str) -> SqlError {
+    SqlError::new(code::UNDEFINED_FILE, format!("output plugin \"{plugin}\" does not exist"))
+        .hint("The built-in plugins are pgoutput and wal2json.")
+}
