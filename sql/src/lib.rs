@@ -50,6 +50,7 @@ pub use sql_session::{
 };
 pub use sql_stats::{StatementTrace, TraceSummary};
 pub use sql_types as types;
+pub use sql_upstream as upstream;
 
 /// The names of the mutants in the SQL crates.
 pub const MUTANTS: [&[&str]; 10] = [

@@ -94,6 +94,8 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-schema",
         &[
+            "sql-subscribe-state",
+            "sql-upstream",
             "sql-peers",
             "sql-coordination",
             "sql-storage",
@@ -176,6 +178,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql",
         &[
+            "sql-upstream",
             "sql-subscribe",
             "sql-peers",
             "sql-schedule",

@@ -138,6 +138,7 @@ impl NodeOptions {
                 Some(path) => Root::Directory(path.clone()),
                 None => Root::Directory(self.data.join("extern")),
             },
+            dialer: Arc::new(sql::upstream::TcpDialer),
             is_encrypted: self.store.key.is_some(),
             ..SqlSettings::default()
         }

@@ -37,6 +37,8 @@ pub(crate) async fn sanitize(
             settings.retain(|(database, ..)| manifest.whole_databases.contains(database));
             *role = RoleDescriptor { settings, ..RoleDescriptor::new(role.id, &role.name) };
         }
+        // It may contain a password, which the backup's role may have no right to.
+        Descriptor::Subscription(subscription) => subscription.connection.clear(),
         _ => {}
     }
     Ok(())

@@ -70,9 +70,9 @@ pub use pending::{PendingChange, Shadow, ShadowState};
 pub use publication::{PublicationDescriptor, PublishedActions, PublishedSchema, PublishedTable};
 pub use region::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
 pub use role::{
-    CHECKPOINT_OID, DATABASE_OWNER_OID, MAINTAIN_OID, MONITOR_OID, Membership, READ_ALL_DATA_OID,
-    READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor,
-    SIGNAL_BACKEND_OID, SUPERUSER_OID, WRITE_ALL_DATA_OID, WRITE_SERVER_FILES_OID,
+    CHECKPOINT_OID, CREATE_SUBSCRIPTION_OID, DATABASE_OWNER_OID, MAINTAIN_OID, MONITOR_OID, Membership,
+    READ_ALL_DATA_OID, READ_ALL_SETTINGS_OID, READ_ALL_STATS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT,
+    RoleDescriptor, SIGNAL_BACKEND_OID, SUPERUSER_OID, WRITE_ALL_DATA_OID, WRITE_SERVER_FILES_OID,
 };
 pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,

@@ -113,6 +113,7 @@ pub use descriptor::{
     RowSecurity, SUPERUSER_OID, Securable, TriggerDescriptor, WRITE_SERVER_FILES_OID, grant, revoke,
 };
 pub use descriptor::{BuiltIn, BuiltInAcls};
+pub use descriptor::{CREATE_SUBSCRIPTION_OID, SubscriptionDescriptor, SubscriptionOptions};
 pub use descriptor::{
     CastDescriptor, CatalogObject, Header, HeaderMut, IdKind, Kind, Parent, Variant, VisitIds, Visitor,
 };
@@ -130,7 +131,6 @@ pub use descriptor::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};
 pub use descriptor::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum, TextRules};
 pub use descriptor::{PendingChange, Shadow, ShadowState};
 pub use descriptor::{PublicationDescriptor, PublishedActions, PublishedSchema, PublishedTable};
-pub use descriptor::{SubscriptionDescriptor, SubscriptionOptions};
 pub use drop_plan::DropPlan;
 pub use entry_columns::EntryColumns;
 pub use hierarchy::{Hierarchy, HierarchyMember};

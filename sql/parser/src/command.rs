@@ -164,6 +164,10 @@ fn of_object(statement: &ObjectStatement) -> String {
             crate::OperatorGroupAction::CreateClass { .. } => "CREATE OPERATOR CLASS",
             _ => "ALTER OPERATOR FAMILY",
         },
+        ObjectStatement::Subscription(statement) => match statement.action {
+            crate::SubscriptionAction::Create { .. } => "CREATE SUBSCRIPTION",
+            _ => "ALTER SUBSCRIPTION",
+        },
         ObjectStatement::SetLargeObjectOwner { .. } => "ALTER LARGE OBJECT",
         ObjectStatement::CreateDatabase { .. } => "CREATE DATABASE",
         ObjectStatement::AlterRegions { .. }

@@ -49,6 +49,7 @@ mod sql_json;
 mod sql_xml;
 mod statement;
 mod statistics;
+mod subscription;
 mod table;
 mod trigger;
 mod types;

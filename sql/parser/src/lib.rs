@@ -63,6 +63,7 @@ mod schema_object_statement;
 mod secret_urls;
 mod session_statement;
 mod statement;
+mod subscription_statement;
 mod table_statement;
 #[cfg(test)]
 mod tests;
@@ -114,6 +115,7 @@ pub use statement::{
     ChannelStatement, Maintained, Partitioning, SessionsStatement, Statement, StatementKind, TwoPhaseAction,
     ZoneChange, ZoneTarget, walk_statement,
 };
+pub use subscription_statement::{SubscriptionAction, SubscriptionStatement};
 pub use table_statement::{
     ExclusionConstraint, KeptQuery, NewRelation, TableChange, TableElement, TableStatement, TuningChange,
 };

@@ -47,6 +47,8 @@ pub enum ObjectStatement {
     Access(AccessStatement),
     /// About routines, triggers and extensions.
     Routine(RoutineStatement),
+    /// About subscriptions.
+    Subscription(crate::SubscriptionStatement),
     /// About statistics objects.
     Statistics(StatisticsStatement),
 

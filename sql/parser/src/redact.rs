@@ -82,6 +82,7 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
         is_about_connection |= lexemes.spelling(at) == "external" && lexemes.spelling(at + 1) == "connection";
         follows_keyword = match &token.token {
             _ if is_about_connection && lexemes.spelling(at) == "as" => true,
+            _ if at >= 2 && lexemes.spelling(at) == "connection" && lexemes.spelling(at - 2) == "subscription" => true,
             Token::Word(word) if ends_with_keyword(&word.value) => true,
             _ => follows_keyword && matches!(lexemes.spelling(at), "=" | "=>" | ":=" | "(" | "to"),
         };
@@ -91,7 +92,7 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
 
 fn may_have_secret(lower: &str) -> bool {
     lower.contains("://")
-        || (lower.contains("external") && lower.contains("connection"))
+        || ((lower.contains("external") || lower.contains("subscription")) && lower.contains("connection"))
         || keyword_ends(lower).next().is_some()
 }
 

@@ -1,4 +1,4 @@
-//! Keeps the URLs of external connections out of errors, without lexing. A mistyped URL cannot be recognized by its
+//! Keeps the URLs of external connections and subscriptions out of errors, without lexing. A mistyped URL cannot be recognized by its
 //! form, so the whole rest of a text that defines a connection counts as secret.
 
 use std::borrow::Cow;
@@ -6,7 +6,7 @@ use std::ops::Range;
 
 pub(crate) const MASK: &str = "<redacted>";
 
-/// A statement's text, cut after `CREATE` or `ALTER EXTERNAL CONNECTION`.
+/// A statement's text, cut before the URL of an external connection or a subscription.
 pub fn without_connection_url(text: &str) -> Cow<'_, str> {
     match connection_start(&text.to_ascii_lowercase()) {
         Some(start) => Cow::Owned(format!("{} {MASK}", &text[..start])),
@@ -14,13 +14,17 @@ pub fn without_connection_url(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// The end of the first `CREATE` or `ALTER EXTERNAL CONNECTION` in a lowercase text.
+/// In a lowercase text, the end of the first `{CREATE | ALTER} {EXTERNAL | SUBSCRIPTION name} CONNECTION`.
 pub(crate) fn connection_start(lower: &str) -> Option<usize> {
-    lower.match_indices("external").find_map(|(at, word)| {
-        let rest = lower[at + word.len()..].trim_start().strip_prefix("connection")?;
+    let after_verb = |(at, word): (usize, &str)| {
         let before = lower[..at].trim_end();
-        (before.ends_with("create") || before.ends_with("alter")).then_some(lower.len() - rest.len())
-    })
+        (before.ends_with("create") || before.ends_with("alter")).then(|| &lower[at + word.len()..])
+    };
+    let mut external = lower.match_indices("external").filter_map(after_verb);
+    let external = external.find_map(|rest| rest.trim_start().strip_prefix("connection"));
+    let subscription = lower.match_indices("subscription").find_map(after_verb);
+    let subscription = subscription.and_then(|rest| Some(rest.split_once("connection")?.1));
+    external.into_iter().chain(subscription).map(|rest| lower.len() - rest.len()).min()
 }
 
 /// A token as a syntax error may quote it.

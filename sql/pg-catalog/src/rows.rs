@@ -28,6 +28,7 @@ mod sequence;
 mod shared_depend;
 mod statements;
 mod statistics;
+mod subscription;
 mod subscription_status;
 mod time_zones;
 mod user_types;

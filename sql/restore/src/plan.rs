@@ -327,6 +327,14 @@ fn creation_order(object: &Descriptor) -> u8 {
 
 /// Removes the state that belongs to the cluster that was backed up.
 fn reset_state(object: &mut Descriptor, request: &RestoreRequest) {
+    // The slot has moved on since the backup, and the original subscription may still use it. Choosing a
+    // publisher needs a privilege, so that is not taken from a file either.
+    if let Descriptor::Subscription(subscription) = object {
+        subscription.is_enabled = false;
+        subscription.slot_name = None;
+        subscription.connection.clear();
+    }
+
     let Descriptor::Table(table) = object else { return };
     table.version = 1;
     table.lock = None;

@@ -123,7 +123,13 @@ pub(crate) async fn drop_any_objects(
         addresses.push(address);
     }
 
-    if !addresses.is_empty() {
+    let mut is_ready = true;
+    if let [ObjectTarget::Named("subscription", _), ..] = targets {
+        for address in &addresses {
+            is_ready &= Box::pin(crate::subscriptions::drop_slot(ddl, address.descriptor)).await?;
+        }
+    }
+    if is_ready && !addresses.is_empty() {
         drop_objects(ddl, &addresses, cascade).await?;
     }
     done(format!("DROP {}", targets.first().map(ObjectTarget::keywords).unwrap_or_default()))

@@ -45,6 +45,8 @@ pub struct Node {
     pub sequences: Arc<NodeSequences>,
     /// Memory, threads and peers.
     pub resources: Arc<Resources>,
+    /// Connects to publishers.
+    pub dialer: Arc<dyn sql_upstream::Dialer>,
 }
 
 /// The context of one DDL statement.

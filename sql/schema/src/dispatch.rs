@@ -220,6 +220,7 @@ async fn run_object_statement(
         ObjectStatement::Access(about) => Box::pin(run_access_statement(ddl, about)).await,
         ObjectStatement::Routine(about) => Box::pin(run_routine_statement(ddl, about)).await,
         ObjectStatement::Statistics(about) => Box::pin(run_statistics_statement(ddl, statement, about)).await,
+        ObjectStatement::Subscription(about) => Box::pin(crate::subscriptions::run(ddl, about)).await,
         ObjectStatement::RenamePart { part, name } => rename_part(ddl, part, normalize(name)).await,
     }
 }

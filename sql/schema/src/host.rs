@@ -38,6 +38,8 @@ pub struct EventProgress {
     pub pending: Option<(String, sql_context::TriggerEvent)>,
     /// The same once the job has succeeded. Executing the statement then only fires the triggers.
     pub finished: Option<(String, sql_context::TriggerEvent)>,
+    /// The slot that it has asked a publisher for. The host discards it if the statement fails.
+    pub slot_creation: Option<sql_upstream::SlotCreation>,
 }
 
 /// An action on the backup schedules and unfinished jobs of roles.

@@ -33,6 +33,7 @@ mod placement;
 mod routines;
 mod setting_value;
 mod state;
+mod subscriptions;
 mod tables;
 mod temporary_store;
 mod types;

@@ -79,6 +79,8 @@ pub struct SqlSettings {
     pub notification_retention_ms: u64,
     /// Where the node keeps the files of `nodelocal://` destinations.
     pub external_io: Root,
+    /// Connects to publishers.
+    pub dialer: Arc<dyn sql_upstream::Dialer>,
     /// Whether the node's store is encrypted. It then encrypts its temporary files, and stores no unencrypted backup.
     pub is_encrypted: bool,
     /// The values of read-only settings that describe the node, such as `port`.
@@ -101,6 +103,7 @@ impl Default for SqlSettings {
             notification_poll_ms: 1_000,
             notification_retention_ms: 600_000,
             external_io: Root::Memory(MemoryStore::default()),
+            dialer: Arc::new(sql_upstream::OfflineDialer),
             is_encrypted: false,
             reported: Vec::new(),
         }
@@ -121,6 +124,7 @@ pub struct Shared {
     pub slots: Arc<sql_slots::Slots>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
+    pub(crate) dialer: Arc<dyn sql_upstream::Dialer>,
     pub(crate) connection_slots: Arc<ConnectionSlots>,
     /// See [`SqlSettings::reported`].
     pub(crate) reported_settings: Vec<(&'static str, String)>,
@@ -186,6 +190,7 @@ impl Shared {
         let shared = Arc::new(Shared {
             plans: PlanCache::default(),
             reported_settings: settings.reported,
+            dialer: settings.dialer,
             sequences: Arc::new(NodeSequences::new(
                 database.clone(),
                 manager.clone(),
@@ -240,6 +245,7 @@ impl Shared {
             manager: self.manager.clone(),
             jobs: self.jobs.clone(),
             sequences: self.sequences.clone(),
+            dialer: self.dialer.clone(),
             resources: self.resources.clone(),
         }
     }

@@ -40,6 +40,17 @@ pub trait Dialer: Debug + Send + Sync {
     }
 }
 
+/// Reaches nothing, for nodes that were given no network.
+#[derive(Debug)]
+pub struct OfflineDialer;
+
+#[async_trait]
+impl Dialer for OfflineDialer {
+    async fn dial(&self, _host: &str, _port: u16, _keepalive: Option<Keepalive>) -> io::Result<Box<dyn Socket>> {
+        Err(io::ErrorKind::NetworkUnreachable.into())
+    }
+}
+
 /// The operating system's network and files.
 #[derive(Debug)]
 pub struct TcpDialer;

@@ -22,6 +22,7 @@ mod errors;
 mod keywords;
 pub mod pgoutput;
 mod publisher;
+mod slot_creation;
 mod startup;
 mod stream;
 mod tls;
@@ -29,8 +30,9 @@ mod wire;
 
 pub use connection::{Connection, CopyOut, Row};
 pub use connection_info::{ConnectOptions, ConnectionInfo};
-pub use dialer::{Dialer, Keepalive, Socket, TcpDialer};
+pub use dialer::{Dialer, Keepalive, OfflineDialer, Socket, TcpDialer};
 pub use errors::is_connection_failure;
 pub use publisher::{NewSlot, RemoteTable, format_lsn, parse_lsn, quote_identifier, quote_literal};
+pub use slot_creation::SlotCreation;
 pub use startup::Canceler;
 pub use stream::{Received, ReplicationStream, StreamOptions};

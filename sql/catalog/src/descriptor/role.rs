@@ -30,12 +30,13 @@ pub const MAINTAIN_OID: u32 = 6337;
 pub const READ_SERVER_FILES_OID: u32 = 4569;
 /// Its members may write to them, from the same version on.
 pub const WRITE_SERVER_FILES_OID: u32 = 4570;
+/// Its members may create subscriptions. It can be granted from cluster version 6.
+pub const CREATE_SUBSCRIPTION_OID: u32 = 6304;
 /// The predefined roles for features that Meridian lacks. They confer nothing, and can be granted from cluster version 6.
-pub const ROLES_WITHOUT_EFFECT: [(u32, &str); 5] = [
+pub const ROLES_WITHOUT_EFFECT: [(u32, &str); 4] = [
     (3377, "pg_stat_scan_tables"),
     (4550, "pg_use_reserved_connections"),
     (4571, "pg_execute_server_program"),
-    (6304, "pg_create_subscription"),
     (6392, "pg_signal_autovacuum_worker"),
 ];
 
@@ -151,6 +152,7 @@ impl RoleDescriptor {
             (READ_ALL_STATS_OID, "pg_read_all_stats"),
             (READ_ALL_SETTINGS_OID, "pg_read_all_settings"),
             (CHECKPOINT_OID, "pg_checkpoint"),
+            (CREATE_SUBSCRIPTION_OID, "pg_create_subscription"),
             (MAINTAIN_OID, "pg_maintain"),
             (READ_SERVER_FILES_OID, "pg_read_server_files"),
             (WRITE_SERVER_FILES_OID, "pg_write_server_files"),

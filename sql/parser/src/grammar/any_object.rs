@@ -24,6 +24,7 @@ const NAMED_KINDS: &[NamedKind] = &[
     NamedKind { words: "event trigger", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "extension", is_qualified: false, actions: &["set schema"] },
     NamedKind { words: "schema", is_qualified: false, actions: &["rename", "owner"] },
+    NamedKind { words: "subscription", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "text search configuration", is_qualified: true, actions: ALL_ACTIONS },
     NamedKind { words: "text search dictionary", is_qualified: true, actions: ALL_ACTIONS },
     NamedKind { words: "type", is_qualified: true, actions: ALL_ACTIONS },
@@ -31,7 +32,7 @@ const NAMED_KINDS: &[NamedKind] = &[
 
 /// The kinds of which users can create no object here, and whether their names may have a schema. DROP can still report
 /// that one does not exist.
-const ABSENT_KINDS: [(&str, bool); 11] = [
+const ABSENT_KINDS: [(&str, bool); 10] = [
     ("access method", false),
     ("conversion", true),
     ("foreign data wrapper", false),
@@ -39,7 +40,6 @@ const ABSENT_KINDS: [(&str, bool); 11] = [
     ("language", false),
     ("publication", false),
     ("server", false),
-    ("subscription", false),
     ("tablespace", false),
     ("text search parser", true),
     ("text search template", true),

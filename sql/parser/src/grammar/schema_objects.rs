@@ -61,7 +61,7 @@ impl Grammar<'_, '_> {
         Ok(ObjectChange::Mapping(tokens, change))
     }
 
-    fn object_option(&mut self) -> Result<ObjectOption> {
+    pub(super) fn object_option(&mut self) -> Result<ObjectOption> {
         let name = self.folded()?;
         let value = self.behind("=", |grammar| match grammar.token() {
             Token::Word(_) => grammar.dotted_words(),

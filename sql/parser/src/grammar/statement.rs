@@ -13,7 +13,7 @@ use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatem
 const ABSENT_COMMANDS: [&str; 3] = ["import foreign schema", "load", "security label"];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 24] = [
+const OBJECTS: [&str; 23] = [
     "access method",
     "aggregate",
     "cast",
@@ -32,7 +32,6 @@ const OBJECTS: [&str; 24] = [
     "schema",
     "sequence",
     "server",
-    "subscription",
     "system",
     "tablespace",
     "text search",
@@ -136,6 +135,7 @@ impl Grammar<'_, '_> {
             "database" => self.create_database(),
             "type" | "domain" => self.create_type(),
             "role" | "user" | "group" if !self.at("user mapping") => self.create_role().map(access),
+            "subscription" => self.create_subscription().map(object),
             "statistics" => self.create_statistics().map(statistics),
             "policy" => self.create_policy().map(access),
             "extension" => self.create_extension().map(routine),
@@ -170,6 +170,7 @@ impl Grammar<'_, '_> {
             "default" => self.default_privileges().map(access),
             "function" | "procedure" | "routine" => self.alter_routine().map(object),
             "trigger" | "policy" => self.alter_part().map(object),
+            "subscription" => self.alter_subscription().map(object),
             "statistics" => self.alter_statistics().map(statistics),
             "large" => self.alter_large_object().map(object),
             "event" => self.alter_event_trigger().map(object),

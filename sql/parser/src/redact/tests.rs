@@ -25,6 +25,9 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "ALTER EXTERNAL\nCONNECTION c 'zzz'",
         "DO $$ BEGIN ALTER EXTERNAL CONNECTION c AS 'zzz'; END $$",
         "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/in?token=zzz' WITH webhook_auth_header = 'Bearer zzz'",
+        "CREATE SUBSCRIPTION s CONNECTION 'postgresql:/ann:zzz@host/db' PUBLICATION p",
+        "ALTER SUBSCRIPTION \"s\" CONNECTION 'host=a pasword=zzz'",
+        "DO $$ BEGIN ALTER SUBSCRIPTION s CONNECTION 'zzz'; END $$",
         "BAKCUP INTO 'daily' WITH encryption_passphrase = zzz",
     ] {
         for end in (0..=text.len()).filter(|end| text.is_char_boundary(*end)) {

@@ -14,6 +14,7 @@ pub type SubscriptionsMaker = fn(&SystemTable, &Context, &[(&SubscriptionDescrip
 /// The row builder of a view that shows the stored state of subscriptions.
 pub fn subscriptions_view(table: &SystemTable) -> Option<SubscriptionsMaker> {
     Some(match table.name {
+        "pg_subscription" => super::subscription::pg_subscription,
         "pg_subscription_rel" => pg_subscription_rel,
         "pg_subscription_tables" => pg_subscription_tables,
         "pg_subscription_status" => pg_subscription_status,

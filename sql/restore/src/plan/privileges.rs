@@ -115,6 +115,9 @@ pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Desc
             table.row_security.policies.retain(|policy| !policy.roles.is_empty());
             table.prune_comments();
         }
+        Descriptor::Subscription(_) => {
+            draft.notices.push(format!("{} will be disabled, and have no connection or slot", describe(object)));
+        }
         Descriptor::Role(role) if role.id == roles.id => keep_access(draft, role),
         _ => {}
     }

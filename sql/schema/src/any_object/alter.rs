@@ -42,6 +42,10 @@ pub(super) async fn change_header(
     mut object: Descriptor,
     change: &HeaderChange,
 ) -> Result<(), SqlError> {
+    if let Descriptor::Subscription(subscription) = &object {
+        crate::subscriptions::require_to_change(ddl, subscription)?;
+    }
+
     match change {
         HeaderChange::Rename(name) => rename(ddl, &mut object, normalize(name)).await?,
         HeaderChange::SetOwner(owner) => {

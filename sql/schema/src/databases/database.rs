@@ -181,6 +181,7 @@ pub(crate) async fn drop_database(
         return Err(SqlError::new(code::OBJECT_IN_USE, "cannot drop the currently open database"));
     }
 
+    crate::subscriptions::refuse_if_subscribed(&ddl.catalog(), &database)?;
     wait_until_unused(ddl, &database, force).await?;
     ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
     // Dependencies do not cross databases.

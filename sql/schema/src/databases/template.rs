@@ -60,6 +60,7 @@ impl Template {
         let database = DatabaseDescriptor::clone(catalog.database(name)?);
         let mut objects = Vec::from_iter(catalog.objects_in(database.id).filter_map(|id| catalog.descriptor(id)));
         objects.retain(|object| !crate::change::row_type::ends_with_session(catalog, object));
+        objects.retain(|object| !matches!(object, Descriptor::Subscription(_)));
         objects.sort_by_key(|object| match object {
             Descriptor::Schema(_) => 0,
             Descriptor::Table(_) => 2,

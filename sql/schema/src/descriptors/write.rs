@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::index_functions::{Reachable, frozen_scope, new_scope, settings_to_store};
-use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, Table, TableDescriptor};
+use sql_catalog::{Descriptor, IndexDescriptor, IndexKeys, SubscriptionDescriptor, Table, TableDescriptor};
 use sql_error::SqlError;
 use sql_types::PgType;
 
@@ -86,6 +86,9 @@ impl Ddl<'_> {
 
         self.lock_for_write(descriptor.id(), Some(&descriptor)).await?;
         let transaction = self.host.transaction();
+        if let Descriptor::Subscription(subscription) = &descriptor {
+            Box::pin(control_job(&self.node.jobs, &transaction, subscription)).await?;
+        }
         let author = role_limits::author(self);
         let state = self.state()?;
         state.writer.set_author(author);
@@ -206,6 +209,9 @@ impl Ddl<'_> {
         role_limits::check_unshared(&self.catalog(), id)?;
         let transaction = self.host.transaction();
         self.lock_for_write(id, None).await?;
+        if self.catalog().get::<SubscriptionDescriptor>(id).is_some() {
+            Box::pin(sql_subscribe_state::remove(&transaction, id)).await?;
+        }
         self.note_if_temporary(id, self.catalog().descriptor(id).and_then(|old| old.schema_id()));
         Box::pin(self.state()?.writer.delete(&transaction, id)).await
     }
@@ -287,6 +293,19 @@ impl Ddl<'_> {
             table.columns.retain(|column| !column.is_virtual() || index.column_ids().all(|own| own != column.id));
             self.mark_stale(table.id, index.index_id);
         }
+    }
+}
+
+/// Starts, restarts or stops a subscription's job, so that it never works by an outdated descriptor.
+async fn control_job(
+    jobs: &sql_jobs::Jobs,
+    transaction: &txn::Transaction,
+    subscription: &SubscriptionDescriptor,
+) -> Result<(), SqlError> {
+    let SubscriptionDescriptor { id, name, owner, .. } = subscription;
+    match subscription.is_enabled {
+        true => sql_subscribe_state::start(jobs, transaction, *id, name, *owner).await,
+        false => sql_subscribe_state::stop(transaction, *id).await,
     }
 }
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Acl, CHECKPOINT_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind, PUBLIC, Parent,
-    Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor, SUPERUSER_OID,
-    Securable, WRITE_SERVER_FILES_OID, revoke,
+    Acl, CHECKPOINT_OID, CREATE_SUBSCRIPTION_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind,
+    PUBLIC, Parent, Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor,
+    SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
@@ -179,8 +179,9 @@ pub(crate) async fn reassign_owned(ddl: &mut Ddl<'_>, roles: &[Owner], to: &Owne
 
 pub(crate) async fn drop_owned(ddl: &mut Ddl<'_>, roles: &[Owner], cascade: bool) -> Result<CommandTag, SqlError> {
     let (ids, objects) = owners_and_objects(ddl, roles, "drop").await?;
+    let is_shared = |object: &Descriptor| matches!(object, Descriptor::Database(_) | Descriptor::Subscription(_));
     let (owned, others): (Vec<_>, Vec<_>) =
-        objects.iter().partition(|object| is_owned(object, &ids) && !matches!(object, Descriptor::Database(_)));
+        objects.iter().partition(|object| is_owned(object, &ids) && !is_shared(object));
     drop_descriptors(ddl, &Vec::from_iter(owned.iter().map(|object| object.id())), cascade).await?;
     for found in others {
         // An object that the user cannot change must not be locked.
@@ -305,6 +306,7 @@ pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Resul
     // Older nodes ignore the built-in membership of `pg_monitor`.
     if roles.contains(&CHECKPOINT_OID)
         || roles.contains(&MAINTAIN_OID)
+        || roles.contains(&CREATE_SUBSCRIPTION_OID)
         || ROLES_WITHOUT_EFFECT.iter().any(|(id, _)| roles.contains(id))
         || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID)
     {

@@ -133,6 +133,9 @@ impl Session {
         }
 
         let has_succeeded = result.is_ok() && self.commit_error.is_none();
+        if let Some(slot) = schema_jobs::abandoned_slot(self, &result) {
+            Box::pin(slot.discard()).await;
+        }
         let created_job = self.created_job.take().filter(|_| has_succeeded);
         match self.schema_jobs.take().filter(|jobs| !jobs.is_empty() && has_succeeded) {
             Some(jobs) => Box::pin(self.wait_for_jobs(&jobs, prepared, options)).await.and(result),
@@ -142,34 +145,6 @@ impl Session {
             }
             None => result,
         }
-    }
-
-    /// Waits for the jobs that a statement has committed.
-    async fn wait_for_jobs(
-        &mut self,
-        jobs: &[sql_schema::SubmittedJob],
-        prepared: &Arc<Prepared>,
-        options: &ExecuteOptions,
-    ) -> Result<(), SqlError> {
-        let _span = traces::span!("job wait");
-        let (node, mut deadline) = (self.shared.schema_node(), self.deadline(options));
-        let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
-        self.has_committed_writes = result.is_ok();
-        self.event_progress.get_or_insert_default().has_started = true;
-
-        // CONCURRENTLY runs index functions read-only. Side effects must be atomic with the change.
-        if result.as_ref().is_err_and(|error| error.code == code::READ_ONLY_SQL_TRANSACTION) {
-            self.notice("the table is locked during this change, because it calls a function that writes");
-            return self.attempt(prepared, Arc::from([]), options).await.map(drop);
-        }
-        result?;
-        schema_jobs::adopt_sequences(self, jobs).await;
-
-        if let Some(progress) = self.event_progress.as_mut().filter(|progress| progress.pending.is_some()) {
-            progress.finished = progress.pending.take();
-            self.attempt(prepared, Arc::from([]), options).await?;
-        }
-        Ok(())
     }
 
     /// The end of a batch of statements: commits what is left of the implicit transaction.
@@ -253,7 +228,7 @@ impl Session {
     }
 
     /// Executes a statement, again and again while that may help and nothing has reached the client.
-    async fn attempt(
+    pub(super) async fn attempt(
         &mut self,
         prepared: &Arc<Prepared>,
         params: Arc<[Datum]>,

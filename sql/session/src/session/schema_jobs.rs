@@ -1,13 +1,53 @@
 //! A session's dealings with schema change jobs.
 
-use sql_error::{RetryScope, SqlError};
+use std::sync::Arc;
+
+use sql_error::{RetryScope, SqlError, code};
 use sql_jobs::JobId;
 use sql_schema::SubmittedJob;
+use sql_upstream::SlotCreation;
 
-use super::Session;
+use super::{ExecuteOptions, Outcome, Prepared, Session};
+
+impl Session {
+    /// Waits for the jobs that a statement has committed.
+    pub(super) async fn wait_for_jobs(
+        &mut self,
+        jobs: &[SubmittedJob],
+        prepared: &Arc<Prepared>,
+        options: &ExecuteOptions,
+    ) -> Result<(), SqlError> {
+        let _span = traces::span!("job wait");
+        let (node, mut deadline) = (self.shared.schema_node(), self.deadline(options));
+        let result = sql_schema::wait_for_jobs(&node, self.settings.base(), jobs, &options.cancel, &mut deadline).await;
+        self.has_committed_writes = result.is_ok();
+        self.event_progress.get_or_insert_default().has_started = true;
+
+        // CONCURRENTLY runs index functions read-only. Side effects must be atomic with the change.
+        if result.as_ref().is_err_and(|error| error.code == code::READ_ONLY_SQL_TRANSACTION) {
+            self.notice("the table is locked during this change, because it calls a function that writes");
+            return self.attempt(prepared, Arc::from([]), options).await.map(drop);
+        }
+        result?;
+        adopt_sequences(self, jobs).await;
+
+        if let Some(progress) = self.event_progress.as_mut().filter(|progress| progress.pending.is_some()) {
+            progress.finished = progress.pending.take();
+            self.attempt(prepared, Arc::from([]), options).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The slot that a statement has asked a publisher for, if the statement has certainly failed.
+pub(super) fn abandoned_slot(session: &mut Session, result: &Result<Outcome, SqlError>) -> Option<SlotCreation> {
+    let slot = session.event_progress.as_mut()?.slot_creation.take()?;
+    let error = result.as_ref().err().or(session.commit_error.as_ref())?;
+    (error.code != code::STATEMENT_COMPLETION_UNKNOWN).then_some(slot)
+}
 
 /// Leaves `currval` and `lastval` as they would be if the session had done the work of its finished jobs.
-pub(super) async fn adopt_sequences(session: &mut Session, jobs: &[SubmittedJob]) {
+async fn adopt_sequences(session: &mut Session, jobs: &[SubmittedJob]) {
     for job in jobs {
         for id in &job.sequences {
             // The change is committed, so the statement must not fail.

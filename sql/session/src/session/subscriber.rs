@@ -72,7 +72,7 @@ impl Host for Node {
             requires_password: subscription.options.requires_password && !owner.was_superuser,
             may_read_files: owner.was_superuser,
         };
-        let dialer: Arc<dyn sql_upstream::Dialer> = Arc::new(sql_upstream::TcpDialer);
+        let dialer = self.shared()?.dialer.clone();
         Connection::open(&dialer, &sql_upstream::ConnectionInfo::parse(&subscription.connection)?, &options).await
     }
 
