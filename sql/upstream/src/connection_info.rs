@@ -2,6 +2,9 @@
 //!
 //! Any node may connect, so nothing comes from the environment, `~/.pgpass` or `~/.postgresql`.
 
+#[cfg(test)]
+mod tests;
+
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -25,6 +25,8 @@ mod publisher;
 mod slot_creation;
 mod startup;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod wire;
 
