@@ -5,6 +5,7 @@
 //! | [`backup`] | take backups beside writes, COPY, TRUNCATE and DDL | restores into a new cluster equal historical reads |
 //! | [`bank`] | move money between accounts; as `bank-joins`, read them by joins over several nodes | the total, at every read |
 //! | [`catalog`] | run DDL on a few shared names | no duplicate name, dangling reference or lost change |
+//! | [`changes`] | write, and read replication slots that are created meanwhile | each stream has the later commits, whole and in order |
 //! | [`comments`] | insert blindly into tables in different ranges | no causal reverse: who sees one sees all before it |
 //! | [`counter`] | add to counters; as `weak-counter` at all isolation levels, and under locks on other rows | no addition is lost or made twice |
 //! | [`ddl`] | insert and update rows while columns and indexes come and go | no row misses a default or an index entry |
@@ -38,6 +39,7 @@
 pub mod backup;
 pub mod bank;
 pub mod catalog;
+pub mod changes;
 mod clients;
 pub mod comments;
 pub mod counter;
@@ -141,7 +143,7 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
 
 /// The names of all workloads, including those that need a cluster with regions, or a second cluster.
 pub fn names_with_regional() -> Vec<&'static str> {
-    [names(), regional::names(), vec![backup::NAME, prepared::NAME]].concat()
+    [names(), regional::names(), vec![backup::NAME, prepared::NAME, changes::NAME]].concat()
 }
 
 /// The workloads that need the simulator's clients, a second cluster, or prepared transactions.
@@ -150,6 +152,7 @@ const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] = &[
     (pipeline::NAME, || Box::new(pipeline::Pipelines)),
     (backup::NAME, || Box::new(backup::Backups::default())),
     (prepared::NAME, || Box::new(prepared::PreparedAppends)),
+    (changes::NAME, || Box::new(changes::Changes)),
 ];
 
 /// [`names`], and the other workloads that the simulator runs in turn.

@@ -41,7 +41,8 @@ impl Workload for PreparedAppends {
 
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
         let inner = Transactions::new(Model::Append).clients();
-        let managers = Managers { inner, database, random: Random::from_seed(load.seed).fork(NAME) };
+        let two_phase = TwoPhase { database, random: Random::from_seed(load.seed).fork(NAME), share: 0.5 };
+        let managers = Managers { inner, two_phase };
         clients::work(&managers, database, load, recorder).await;
     }
 
@@ -52,8 +53,14 @@ impl Workload for PreparedAppends {
 
 struct Managers<'a> {
     inner: Box<dyn Clients>,
-    database: &'a dyn Database,
-    random: Random,
+    two_phase: TwoPhase<'a>,
+}
+
+/// Commits a share of its clients' transactions in two phases.
+pub(super) struct TwoPhase<'a> {
+    pub database: &'a dyn Database,
+    pub random: Random,
+    pub share: f64,
 }
 
 #[async_methods]
@@ -65,11 +72,15 @@ impl Clients for Managers<'_> {
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
         // A PREPARE of unknown outcome may take effect after its manager has given up on it.
         client.run("SET lock_timeout = '5s'").await?;
-        self.inner.execute(&mut TwoPhaseClient { client, managers: self }, step).await
+        self.inner.execute(&mut self.two_phase.client(client), step).await
     }
 }
 
-impl Managers<'_> {
+impl TwoPhase<'_> {
+    pub fn client<'a>(&'a self, client: &'a mut dyn Client) -> impl Client + 'a {
+        TwoPhaseClient { client, two_phase: self }
+    }
+
     async fn commit(&self, client: &mut dyn Client) -> Result<Rows, Failure> {
         let gid = self.random.next_u64();
         if let Err(failure) = client.run(&format!("PREPARE TRANSACTION '{gid}'")).await {
@@ -109,14 +120,14 @@ impl Managers<'_> {
 /// Replaces some COMMIT statements by the two phases.
 struct TwoPhaseClient<'a> {
     client: &'a mut dyn Client,
-    managers: &'a Managers<'a>,
+    two_phase: &'a TwoPhase<'a>,
 }
 
 #[async_methods]
 impl Client for TwoPhaseClient<'_> {
     async fn run(&mut self, sql: &str) -> Result<Rows, Failure> {
-        if sql == "COMMIT" && self.managers.random.chance(0.5) {
-            return self.managers.commit(self.client).await;
+        if sql == "COMMIT" && self.two_phase.random.chance(self.two_phase.share) {
+            return self.two_phase.commit(self.client).await;
         }
         self.client.run(sql).await
     }
