@@ -53,7 +53,9 @@ pub use sql_types as types;
 pub use sql_upstream as upstream;
 
 /// The names of the mutants in the SQL crates.
-pub const MUTANTS: [&[&str]; 10] = [
+pub const MUTANTS: &[&[&str]] = &[
+    sql_changes::mutation::NAMES,
+    sql_slots::mutation::NAMES,
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
     sql_jobs::mutation::NAMES,

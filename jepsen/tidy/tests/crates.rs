@@ -179,6 +179,8 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql",
         &[
             "sql-upstream",
+            "sql-changes",
+            "sql-slots",
             "sql-subscribe",
             "sql-peers",
             "sql-schedule",

@@ -85,7 +85,10 @@ impl State {
     /// Gives an entry its offset, and returns the chunks to write.
     fn add(&mut self, transaction: &Transaction, database: u32, region: &str, entry: &Entry) -> Vec<(Bytes, Bytes)> {
         let head = &mut self.head;
-        assert!(head.streams.is_empty() || head.database == database, "a transaction changes one database");
+        assert!(
+            head.streams.is_empty() || head.database == database,
+            "change_commits_with_row: a record has two databases"
+        );
         head.database = database;
         let frame = Bytes::from(frames::encode(head.bytes, entry));
         head.bytes += frame.len() as u64;

@@ -66,7 +66,8 @@ impl Workload for Changes {
             has_read: AtomicBool::new(false),
         };
         let end = Instant::now() + load.duration;
-        let is_over = || Instant::now() >= end && (end.elapsed() > OVERTIME || workers.has_read.load(Ordering::Relaxed));
+        let is_over =
+            || Instant::now() >= end && (end.elapsed() > OVERTIME || workers.has_read.load(Ordering::Relaxed));
         clients::work_until(&workers, database, load, recorder, &is_over).await;
     }
 
@@ -76,10 +77,13 @@ impl Workload for Changes {
         for slot in 0..SLOTS {
             let process = (1 << 30) + slot as u64;
             recorder.record(Kind::Invoke, process, "last-read", json!({ "slot": slot }), None);
-            let sql = format!("SELECT c.* FROM pg_replication_slots, {} c WHERE slot_name = 's{slot}'", peek("slot_name"));
+            let sql =
+                format!("SELECT c.* FROM pg_replication_slots, {} c WHERE slot_name = 's{slot}'", peek("slot_name"));
             match run_anywhere(database, &sql).await {
                 Ok(rows) => recorder.record(Kind::Ok, process, "last-read", stream(slot, &rows), None),
-                Err(failure) => recorder.record(Kind::Fail, process, "last-read", Value::Null, Some(failure.to_string())),
+                Err(failure) => {
+                    recorder.record(Kind::Fail, process, "last-read", Value::Null, Some(failure.to_string()))
+                }
             }
         }
 
@@ -186,7 +190,12 @@ fn stream(slot: usize, rows: &Rows) -> Value {
         let lsn = u64::from_str_radix(high, 16).ok()? << 32 | u64::from_str_radix(low, 16).ok()?;
         let data: Value = serde_json::from_str(row[2].as_deref()?).ok()?;
         let columns = data["columns"].as_array().or(data["identity"].as_array()).into_iter().flatten();
-        Some(json!([lsn, data["action"], data["table"], Value::from_iter(columns.map(|column| column["value"].clone()))]))
+        Some(json!([
+            lsn,
+            data["action"],
+            data["table"],
+            Value::from_iter(columns.map(|column| column["value"].clone()))
+        ]))
     };
     json!({ "slot": slot, "messages": Value::from_iter(rows.iter().map(message)) })
 }

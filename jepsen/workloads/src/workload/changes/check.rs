@@ -106,7 +106,10 @@ impl Slot {
         if missing.is_empty() {
             return Ok(());
         }
-        Err(("resolved_is_final", format!("{missing:?} committed after the creation of slot {number}, which lacks them")))
+        Err((
+            "resolved_is_final",
+            format!("{missing:?} committed after the creation of slot {number}, which lacks them"),
+        ))
     }
 }
 
