@@ -57,6 +57,7 @@ pub use placement::split::split_at;
 pub use placement::zone::{configure_zone, show_zone, show_zones};
 pub use setting_value::{dotted_name, setting_text, setting_value};
 pub use state::DdlState;
+pub use subscriptions::connect_options;
 pub use tables::copied_partition;
 pub use tables::create::name_to_create;
 pub use tables::foreign_key::{check_actions, is_key_of};

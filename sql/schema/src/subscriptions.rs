@@ -12,6 +12,8 @@ mod alter;
 mod create;
 mod options;
 mod publisher;
+
+pub use publisher::connect_options;
 mod rights;
 
 use sql_bind::normalize;

@@ -92,7 +92,7 @@ impl<'a> Writer<'a> {
         let is_alone = target.is_sequential || !Shortcut::ApplyBatches.is_enabled();
         // The consumers of this database's own changes must see each one, in order.
         let database = self.catalog.database_by_id(self.subscription.database_id);
-        let is_captured = database.is_none();
+        let is_captured = database.is_some_and(|database| !database.captures.is_empty());
 
         let must_flush = match self.pending.get(&table) {
             Some((earlier, _)) => !Arc::ptr_eq(earlier, &target),

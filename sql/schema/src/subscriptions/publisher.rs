@@ -1,6 +1,6 @@
 //! The steps of DDL that involve a subscription's publisher.
 
-use sql_catalog::{RelationKind, RelationRef, SubscriptionDescriptor};
+use sql_catalog::{Catalog, RelationKind, RelationRef, SubscriptionDescriptor};
 use sql_error::{SqlError, code};
 use sql_upstream::{ConnectOptions, Connection, ConnectionInfo, RemoteTable, SlotCreation};
 
@@ -14,17 +14,17 @@ pub(super) fn require_own_transaction(ddl: &Ddl<'_>, command: &str) -> Result<()
 }
 
 pub(super) fn check_connection_string(ddl: &Ddl<'_>, subscription: &SubscriptionDescriptor) -> Result<(), SqlError> {
-    ConnectionInfo::parse(&subscription.connection)?.check(&connect_options(ddl, subscription))
+    ConnectionInfo::parse(&subscription.connection)?.check(&connect_options(&ddl.catalog(), subscription))
 }
 
 pub(super) async fn connect(ddl: &mut Ddl<'_>, subscription: &SubscriptionDescriptor) -> Result<Connection, SqlError> {
     let info = ConnectionInfo::parse(&subscription.connection)?;
-    let options = connect_options(ddl, subscription);
+    let options = connect_options(&ddl.catalog(), subscription);
     Box::pin(Connection::open(&ddl.node.dialer, &info, &options)).await
 }
 
-fn connect_options(ddl: &Ddl<'_>, subscription: &SubscriptionDescriptor) -> ConnectOptions {
-    let catalog = ddl.catalog();
+/// How a subscription's owner may connect to its publisher.
+pub fn connect_options(catalog: &Catalog, subscription: &SubscriptionDescriptor) -> ConnectOptions {
     let is_superuser = catalog.role(subscription.owner).is_some_and(|owner| owner.is_superuser);
     ConnectOptions {
         application_name: subscription.name.clone(),

@@ -6,11 +6,12 @@ use std::sync::{Arc, Weak};
 use async_methods::async_methods;
 use bytes::Bytes;
 use sql_catalog::{Catalog, SubscriptionDescriptor};
+use sql_changes::Origin;
 use sql_context::{Restriction, RunAs, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::copy::CopyIn;
 use sql_subscribe::{Host, LocalSession, Purpose, Statement};
-use sql_upstream::Connection;
+use sql_upstream::{Connection, ConnectionInfo};
 use txn::Transaction;
 
 use super::settings::Entered;
@@ -64,16 +65,10 @@ impl Host for Node {
     }
 
     async fn connect(&self, subscription: &SubscriptionDescriptor) -> Result<Connection, SqlError> {
-        let catalog = self.shared()?.catalog();
-        let owner = catalog.user_of(subscription.owner)?;
-        let options = sql_upstream::ConnectOptions {
-            application_name: subscription.name.clone(),
-            user: owner.name,
-            requires_password: subscription.options.requires_password && !owner.was_superuser,
-            may_read_files: owner.was_superuser,
-        };
-        let dialer = self.shared()?.dialer.clone();
-        Connection::open(&dialer, &sql_upstream::ConnectionInfo::parse(&subscription.connection)?, &options).await
+        let shared = self.shared()?;
+        let (dialer, options) = (shared.dialer.clone(), sql_schema::connect_options(&shared.catalog(), subscription));
+        drop(shared);
+        Connection::open(&dialer, &ConnectionInfo::parse(&subscription.connection)?, &options).await
     }
 
     fn open(&self, subscription: &SubscriptionDescriptor, purpose: Purpose) -> Result<Box<dyn LocalSession>, SqlError> {
@@ -210,9 +205,11 @@ impl LocalSession for Subscriber {
     }
 
     async fn commit(&mut self, origin_lsn: u64) -> Result<(), SqlError> {
-        let name = format!("pg_{}", self.subscription);
+        let origin = Origin { name: format!("pg_{}", self.subscription), lsn: origin_lsn };
+        let transaction = self.transaction().await?;
         let session = self.session_mut();
-        let _ = (name, origin_lsn);
+        session.shared.resources.recorder.set_origin(&transaction, origin);
+        drop(transaction);
 
         // Ending the block leaves an implicit transaction, which the sync commits.
         session.open.explicit = false;
