@@ -39,6 +39,7 @@ pub struct ConnectionInfo {
     pub(crate) target: Target,
     pub(crate) channel_binding: ChannelBindingMode,
     pub(crate) tls: TlsOptions,
+    pub(crate) is_replication: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -132,6 +133,7 @@ impl ConnectionInfo {
             target: unread.choice("target_session_attrs", &targets)?.unwrap_or(Any),
             channel_binding: unread.choice("channel_binding", &bindings)?.unwrap_or(Binding::Prefer),
             tls: tls_options(&mut unread)?,
+            is_replication: true,
         };
 
         if unread.choice("gssencmode", &[("disable", false), ("prefer", false), ("require", true)])? == Some(true) {
@@ -146,6 +148,12 @@ impl ConnectionInfo {
             }
             Some(keyword) => Err(invalid(format_args!("invalid connection option \"{keyword}\""))),
         }
+    }
+
+    /// For an ordinary session, which keeps the server's defaults apart from the encoding.
+    #[must_use]
+    pub fn without_replication(self) -> Self {
+        ConnectionInfo { is_replication: false, ..self }
     }
 
     /// Checks what can be checked of `options` without connecting.

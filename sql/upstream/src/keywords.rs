@@ -7,9 +7,13 @@ use std::collections::BTreeMap;
 use sql_error::SqlError;
 
 /// Values by keyword. A later one replaces an earlier one.
-pub(crate) type Keywords = BTreeMap<String, String>;
+pub type Keywords = BTreeMap<String, String>;
 
-pub(crate) fn parse(text: &str) -> Result<Keywords, SqlError> {
+/// Splits a connection string without interpreting it.
+///
+/// # Errors
+/// 42601 for bad syntax.
+pub fn parse(text: &str) -> Result<Keywords, SqlError> {
     match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
         Some(rest) => url(rest),
         None => pairs(text),

@@ -34,6 +34,7 @@ pub use connection::{Connection, CopyOut, Row};
 pub use connection_info::{ConnectOptions, ConnectionInfo};
 pub use dialer::{Dialer, Keepalive, OfflineDialer, Socket, TcpDialer};
 pub use errors::is_connection_failure;
+pub use keywords::{Keywords, parse as parse_keywords};
 pub use publisher::{NewSlot, RemoteTable, format_lsn, parse_lsn, quote_identifier, quote_literal};
 pub use slot_creation::SlotCreation;
 pub use startup::Canceler;

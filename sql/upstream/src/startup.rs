@@ -17,9 +17,8 @@ const CANCEL_REQUEST_CODE: u32 = 80_877_102;
 const CANNOT_CONNECT_NOW: &str = "57P03";
 
 /// These override the publisher's defaults and `options`. Text forms must be exact, and a copy may take hours.
-const FIXED_PARAMETERS: [(&str, &str); 9] = [
+const FIXED_PARAMETERS: [(&str, &str); 8] = [
     ("replication", "database"),
-    ("client_encoding", "UTF8"),
     ("search_path", ""),
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
@@ -177,7 +176,10 @@ impl Startup<'_> {
             ("application_name", info.application_name.as_deref().unwrap_or(&options.application_name)),
         ];
         parameters.extend(info.options.as_deref().map(|options| ("options", options)));
-        parameters.extend(FIXED_PARAMETERS);
+        parameters.push(("client_encoding", "UTF8"));
+        if info.is_replication {
+            parameters.extend(FIXED_PARAMETERS);
+        }
         frontend::startup_message(parameters, &mut wire.output).map_err(io_failure)?;
 
         Login { info, user, requires_password: options.requires_password, end_point }.run(&mut wire).await?;
