@@ -201,6 +201,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("meridian-client", &[]),
     ("meridian-shell", &["meridian-client"]),
     ("meridian-transfer", &["meridian-client"]),
+    ("meridian-migrate", &["topology", "sql-upstream"]),
     ("meridian-console", &[]),
     (
         "meridian-node",
@@ -219,6 +220,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "meridian-client",
             "meridian-shell",
             "meridian-transfer",
+            "meridian-migrate",
             "meridian-node",
         ],
     ),
@@ -258,7 +260,8 @@ fn crates_depend_only_as_drawn() {
     for package in metadata().workspace_packages() {
         let name = package.name.as_str();
         let place = place_of(name).unwrap_or_else(|| panic!("{name} is not on the plan"));
-        let is_inside_sql = is_room(name) || name == "sql";
+        // `meridian migrate` borrows the client that subscriptions connect with.
+        let is_inside_sql = is_room(name) || name == "sql" || name == "meridian-migrate";
         for dependency in &package.dependencies {
             let target = dependency.name.as_str();
             let Some(target_place) = place_of(target) else { continue };

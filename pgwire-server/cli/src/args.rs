@@ -70,6 +70,11 @@ pub(super) enum Command {
     Import(meridian_transfer::Import),
     /// Write a table or the result of a query to a CSV or Parquet file.
     Export(meridian_transfer::Export),
+    /// Move a live PostgreSQL database to Meridian, or back.
+    ///
+    /// Without an action, it checks, copies and verifies the database while the application keeps using PostgreSQL. Its
+    /// state is in the databases: after an interruption, run the same command again, on any machine.
+    Migrate(meridian_migrate::Migrate),
     /// List, drain and decommission the nodes of a running cluster.
     #[command(subcommand)]
     Node(NodeCommand),

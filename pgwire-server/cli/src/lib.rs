@@ -7,6 +7,7 @@
 //!   meridian start --join …        one node of a cluster, a process each
 //!   meridian init                  makes nodes that were started with --join into a cluster
 //!   meridian import, export        loads and writes CSV and Parquet files
+//!   meridian migrate               moves a live PostgreSQL database in, or back
 //!   meridian node …                status, drain, decommission, recommission
 //!   meridian cert …                makes certificates for nodes and clients
 //!   meridian store …               converts a store, makes encryption keys
@@ -43,7 +44,9 @@ use pgwire_server::node::OpenRocksDb;
 pub fn main(rocksdb: Option<OpenRocksDb>) -> ExitCode {
     let arguments = parse_arguments(rocksdb.is_some());
     pgwire_server::logging::start(arguments.log_format, &arguments.log_directives());
-    pgwire_server::mutants::check_selected();
+    if !clock::mutation::selected().is_some_and(|name| meridian_migrate::mutation::NAMES.contains(&name.as_str())) {
+        pgwire_server::mutants::check_selected();
+    }
     // A malformed selection stops the process here, rather than failing its statements.
     shortcuts::Selection::current();
     sql::install_meter(pgwire_server::allocator::held_bytes);
@@ -55,6 +58,7 @@ pub fn main(rocksdb: Option<OpenRocksDb>) -> ExitCode {
         Command::Init(init) => init::run(&init),
         Command::Import(import) => block_on(import.run()),
         Command::Export(export) => block_on(export.run()),
+        Command::Migrate(migrate) => block_on(migrate.run()),
         Command::Node(command) => node::run(command),
         Command::Cert(CertCommand::Authority(authority)) => create_authority(&authority.certs_dir, &authority.ca_key),
         Command::Cert(CertCommand::Node { hosts, authority }) => {

@@ -1,0 +1,88 @@
+//! A migration whose target has its schema: both locked servers, and the state.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+
+use crate::fence;
+use crate::inventory::{self, Table};
+use crate::server::{Server, Side};
+use crate::state::{State, Step, Verification};
+
+pub(crate) struct Migration {
+    pub primary: Server,
+    pub standby: Server,
+    pub state: State,
+    /// How long the application's writes may wait or fail, at a time.
+    pub max_pause: Duration,
+}
+
+impl Migration {
+    pub fn new(source: Server, target: Server, state: State, max_pause: Duration) -> Migration {
+        let (primary, standby) = if state.primary == Side::Source { (source, target) } else { (target, source) };
+        Migration { primary, standby, state, max_pause }
+    }
+
+    pub fn server(&mut self, side: Side) -> &mut Server {
+        if self.primary.side() == side { &mut self.primary } else { &mut self.standby }
+    }
+
+    /// Makes the state durable.
+    pub async fn save(&mut self) -> Result<()> {
+        let source = if self.primary.side() == Side::Source { &mut self.primary } else { &mut self.standby };
+        self.state.save(&mut source.session).await
+    }
+
+    pub async fn advance(&mut self, step: Step) -> Result<()> {
+        self.state.step = step;
+        self.save().await
+    }
+
+    pub async fn require_unchanged(&mut self) -> Result<()> {
+        self.state.require_unchanged(&mut self.primary).await
+    }
+
+    /// The tables, which must have the same columns on both sides.
+    pub async fn tables(&mut self) -> Result<Vec<Table>> {
+        let (tables, copies) = tokio::try_join!(
+            inventory::tables(&mut self.primary.session),
+            inventory::tables(&mut self.standby.session)
+        )?;
+
+        for (these, those) in [(&tables, &copies), (&copies, &tables)] {
+            for table in these {
+                match those.binary_search_by(|other| other.name.cmp(&table.name)) {
+                    Ok(at) if those[at].columns == table.columns => {}
+                    Ok(_) => bail!("table {} has different columns on the source and the target", table.label),
+                    Err(_) => bail!("table {} exists on only one of the source and the target", table.label),
+                }
+            }
+        }
+        Ok(tables)
+    }
+
+    /// Takes the primary's schema as the expected one, if all of its tables are replicated.
+    pub async fn accept_schema_changes(&mut self) -> Result<()> {
+        let tables = self.tables().await?;
+        let name = self.state.replication_name();
+        let condition = format!(
+            "r.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '{name}')"
+        );
+        let published = inventory::relations(&mut self.primary.session, &condition).await?;
+        if let Some(table) = tables.iter().find(|table| !published.contains(&table.name)) {
+            bail!(
+                "table {0} is not replicated: run ALTER PUBLICATION {name} ADD TABLE {0} on the {1}, \
+             and ALTER SUBSCRIPTION {name} REFRESH PUBLICATION on the {2}",
+                table.label,
+                self.primary.side(),
+                self.standby.side()
+            );
+        }
+
+        fence::extend(&mut self.standby).await?;
+        self.state.fingerprint = inventory::fingerprint(&mut self.primary.session).await?;
+        self.state.verification = Verification::NotRun;
+        self.server(Side::Source).session.execute("DELETE FROM meridian_migration.verified").await?;
+        self.save().await
+    }
+}
