@@ -6,7 +6,7 @@
 //!   DELETE  input ──────────▶ locked rows ────────────────┘
 //!
 //!   rules      of a row by itself: BEFORE triggers, generated columns, NOT NULL, CHECK, policies
-//!   writer     unique keys read, row and entries written
+//!   writer     unique keys read, row and entries written, the change recorded for replication slots
 //!   pending    at the end of the statement: foreign key actions, constraint checks and AFTER triggers, in the order of their rows
 //!   deferred   at the commit: the checks that were put off
 //! ```
@@ -20,6 +20,7 @@ mod batching;
 mod blanks;
 mod built_in_trigger;
 pub mod bulk_load;
+pub mod capture;
 mod change;
 mod computed;
 pub mod constraints;

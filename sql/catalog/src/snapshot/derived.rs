@@ -21,8 +21,11 @@ impl Clone for Derived {
 }
 
 impl Catalog {
-    /// A value that depends only on this snapshot and on one of its partitioned tables.
-    pub(crate) fn derived<T: Any + Send + Sync, E>(
+    /// A value that depends only on this snapshot and on one of its tables. It must not hold the snapshot.
+    ///
+    /// # Errors
+    /// Those of `derive`, which are not cached.
+    pub fn derived<T: Any + Send + Sync, E>(
         &self,
         table: &Table,
         derive: impl FnOnce() -> Result<T, E>,

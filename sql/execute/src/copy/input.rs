@@ -27,6 +27,7 @@ use super::preamble::Preamble;
 use super::skipped::{LineError, Skipped};
 use crate::Running;
 use crate::dml::bulk_load::BulkLoad;
+use crate::dml::capture::Recording;
 use crate::dml::constraints::{Actions, end_statement};
 use crate::dml::draw_ahead::DrawAhead;
 use crate::dml::insert::{NewRows, are_many};
@@ -196,8 +197,10 @@ impl CopyIn {
     }
 
     /// Has it write nothing until it ends, or [has grown large](CopyIn::has_grown_large). REQUIRES: it has had no data.
+    ///
+    /// The rows of a recorded table are not held back for staging, which may write them twice.
     pub fn hold_back(&mut self) {
-        self.is_held_back = true;
+        self.is_held_back = !Recording::is_needed(&self.running, &self.table);
     }
 
     /// Whether it takes no more rows until it is told to [go on](CopyIn::go_on).

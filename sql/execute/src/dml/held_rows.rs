@@ -229,6 +229,7 @@ async fn vacate(
 
     let mut writer = Writer::new(running, rules, pending);
     writer.vacate(&Entries::of_update(running, rules, changes)?).await?;
+    writer.record_vacated(changes).await?;
     writer.maintain_shadow(changes.iter().map(|change| (Some(&change.old[..]), None)).collect()).await
 }
 

@@ -184,13 +184,13 @@ impl RowChange {
         let (mut rows, values): (Vec<_>, Vec<_>) =
             existing.filter_map(|((key, values), value)| Some((KeyValue { key, value: value? }, values))).unzip();
 
-        self.load(ValueLoader::after(&running.transaction, options), &mut rows).await?;
+        self.load(running, ValueLoader::after(&running.transaction, options), &mut rows).await?;
         rows.into_iter().zip(values).map(|(row, values)| Ok(Found { values, ..self.decode(row)? })).collect()
     }
 
     /// Loads the large values that the change needs from rows of its own table.
-    pub async fn load(&self, loader: ValueLoader<'_>, rows: &mut [KeyValue]) -> Result<(), SqlError> {
-        let Rules { unread, .. } = &*self.rules;
+    pub async fn load(&self, running: &Running, loader: ValueLoader<'_>, rows: &mut [KeyValue]) -> Result<(), SqlError> {
+        let unread = self.rules.unloaded(running);
         loader.load(rows, &|id| self.rules.table.position_of_id(id).is_some_and(|at| !unread.contains(&at))).await
     }
 

@@ -120,7 +120,7 @@ impl OnConflict {
         let Some(Update { conditions, values, change, policies }) = &self.update else { return Ok(None) };
         refuse_second_change(&stored.key, pending)?;
         change
-            .load(ValueLoader::after(&running.transaction, self.row_read()), std::slice::from_mut(&mut stored))
+            .load(running, ValueLoader::after(&running.transaction, self.row_read()), std::slice::from_mut(&mut stored))
             .await?;
         let Found { key: old_key, old, large, .. } = change.decode(stored)?;
         if let Some(policies) = policies {

@@ -15,6 +15,7 @@ use sql_types::Datum;
 use self::entries::{Claim, changes_index, first_repeated, writes_of};
 pub(super) use self::entries::{Deletion, Entries, Replacement};
 use super::bulk_load::BulkLoad;
+use super::capture::{Change, record};
 use super::exclusion::{note_new_entry, unique_violation};
 use super::foreign_key::{KeyEvents, offer_to_referrers};
 use super::pending::Pending;
@@ -69,6 +70,7 @@ impl<'a> Writer<'a> {
             return Err(self.violation(taken));
         }
 
+        record(self.running, &self.rules.table, rows.iter().map(|row| Change::insert(row))).await?;
         self.count(Counter::Inserted, rows.len());
         self.maintain_shadow(rows.iter().map(|row| (None, Some(&row[..]))).collect()).await?;
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
@@ -86,6 +88,7 @@ impl<'a> Writer<'a> {
             Box::pin(load.flush(self.running, self.rules)).await?;
         }
 
+        record(self.running, &self.rules.table, rows.iter().map(|row| Change::insert(row))).await?;
         self.count(Counter::Inserted, rows.len());
         self.maintain_shadow(rows.iter().map(|row| (None, Some(&row[..]))).collect()).await?;
         self.after_write(Command::Insert, rows.iter().map(|row| (None, row))).await
@@ -102,7 +105,7 @@ impl<'a> Writer<'a> {
 
     /// The second half: writes the new rows. Fails with 23505 if one of their unique keys exists.
     pub(super) async fn occupy(&mut self, changes: &[Replacement], entries: Entries<'_>) -> Result<(), SqlError> {
-        let Entries { mut claims, puts, has_exchange, is_shadow_vacated, .. } = entries;
+        let Entries { mut claims, puts, has_exchange, is_vacated, .. } = entries;
         if has_exchange {
             self.pending.note_exchange();
         }
@@ -119,10 +122,23 @@ impl<'a> Writer<'a> {
             return Err(self.violation(taken));
         }
 
+        if has_exchange && !is_vacated {
+            self.record_vacated(changes).await?;
+        }
+        let updates = changes.iter().map(|row| row.as_change(self.table, has_exchange || is_vacated));
+        record(self.running, &self.rules.table, updates).await?;
+
         self.count(Counter::Updated, changes.len());
-        let writes = changes.iter().map(|row| (Some(&row.old[..]).filter(|_| !is_shadow_vacated), Some(&row.new[..])));
+        let writes = changes.iter().map(|row| (Some(&row.old[..]).filter(|_| !is_vacated), Some(&row.new[..])));
         self.maintain_shadow(writes.collect()).await?;
         self.after_write(Command::Update, changes.iter().map(|change| (Some(&change.old), &change.new))).await
+    }
+
+    /// Records the first step of updates that exchange unique keys: the rows that give one up are deleted.
+    pub(super) async fn record_vacated(&mut self, changes: &[Replacement]) -> Result<(), SqlError> {
+        let vacated = changes.iter().filter(|row| row.changes_unique_key(self.table));
+        let deletes = Vec::from_iter(vacated.map(|row| Change::delete(&row.old).as_half()));
+        record(self.running, &self.rules.table, deletes.into_iter()).await
     }
 
     /// Applies writes to the indexes and constraints that a job is adding or dropping.
@@ -140,6 +156,8 @@ impl<'a> Writer<'a> {
             self.rules.recompute_old(self.running, rows).await?;
         }
 
+        record(self.running, &self.rules.table, rows.iter().map(|row| Change::delete(&row.old))).await?;
+
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         self.count(Counter::Deleted, rows.len());
         for Deletion { key, old, large } in &*rows {
@@ -152,6 +170,7 @@ impl<'a> Writer<'a> {
     pub(super) async fn move_out(&mut self, rows: &mut [Replacement], named: u32) -> Result<(), SqlError> {
         let old_rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
         self.rules.recompute_old(self.running, old_rows).await?;
+        record(self.running, &self.rules.table, rows.iter().map(|row| Change::delete(&row.old))).await?;
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Update)?;
         self.count(Counter::Deleted, rows.len());

@@ -1,11 +1,14 @@
 //! TRUNCATE: every index gets a new, empty place; the old ones are cleared after the commit. RESTART IDENTITY gives sequences new
 //! counters. Either is undone by a rollback.
 
+use std::sync::Arc;
+
 use sql_bind::{find_table, name_parts};
 use sql_catalog::partition_dump::{loading_root, stop_rerouting};
 use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::Actor;
+use sql_execute::dml::capture::record_truncate;
 use sql_execute::dml::triggers::Triggers;
 use sqlparser::ast;
 
@@ -41,12 +44,14 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
     ddl.lock_tables(&tables, ddl.lock_mode).await?;
 
     let named = tables.len();
-    add_referencing(ddl, &mut tables, truncate.cascade == Some(ast::CascadeOption::Cascade))?;
+    let cascades = truncate.cascade == Some(ast::CascadeOption::Cascade);
+    add_referencing(ddl, &mut tables, cascades)?;
     for id in &tables[named..] {
         ddl.locked_table_if(*id, may_truncate).await?;
     }
     let mut restarted = Vec::new();
-    if matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart)) {
+    let restarts_identity = matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart));
+    if restarts_identity {
         restarted = lock_sequences(ddl, &tables).await?;
     }
 
@@ -60,6 +65,7 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         let descriptor = ddl.locked_table(id).await?.descriptor().clone();
         ddl.put_emptied(descriptor).await?;
     }
+    Box::pin(record_truncate(&ddl.running(Arc::from([])), &tables, cascades, restarts_identity)).await?;
     fire_for_truncation(ddl, &tables, false).await.and(done("TRUNCATE TABLE"))
 }
 

@@ -41,7 +41,7 @@ impl<'p> Input<'p> {
     pub async fn open(operator: &'p Change, running: &'p Running) -> Result<Self, SqlError> {
         let plan = &operator.plan.input;
         let rows = if let Some(scan) = operator.target.scan {
-            let unread = &operator.change.rules.unread;
+            let unread = operator.change.rules.unloaded(running);
             let pages = Box::new(StoredRows::open(plan, operator.scan_lock(running), unread, running).await?);
             Rows::Stored { pages, is_pipelined: scan.is_pipelined }
         } else {
@@ -99,7 +99,7 @@ pub(super) async fn read_point(
 
     let mut found = Vec::new();
     if let Some(mut stored) = stored {
-        change.load(ValueLoader::new(&running.transaction), std::slice::from_mut(&mut stored)).await?;
+        change.load(running, ValueLoader::new(&running.transaction), std::slice::from_mut(&mut stored)).await?;
         let row = change.decode(stored)?;
         if all_hold(plan.input.root.unfiltered().0, &EvalContext { row: &row.old, ..running.eval_context() })? {
             found = vec![row];

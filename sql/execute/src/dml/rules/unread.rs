@@ -9,6 +9,8 @@ use sql_plan::physical::Computed;
 use sql_types::Datum;
 
 use super::Rules;
+use crate::Running;
+use crate::dml::capture::Recording;
 
 impl Rules {
     /// Sets [`Rules::unread`]. `is_read` tells which positions the statement's own expressions use.
@@ -22,6 +24,11 @@ impl Rules {
         let variable = (0..table.columns.len()).filter(|at| table.columns[*at].ty.typlen() < 0);
         self.unread = variable.filter(|at| !is_read(*at) && !self.uses_column(*at, is_update)).collect();
         self
+    }
+
+    /// The positions whose out-of-line values are not loaded. The change record needs whole rows.
+    pub(in crate::dml) fn unloaded(&self, running: &Running) -> &[usize] {
+        if self.unread.is_empty() || Recording::is_needed(running, &self.table) { &[] } else { &self.unread }
     }
 
     /// Whether rows reach user code or an error message, or move to another key.

@@ -11,6 +11,7 @@ use txn::{GetOptions, Rival, Transaction};
 
 use crate::Running;
 use crate::codec::{Entry, check_indexable, index_entries, row_entry};
+use crate::dml::capture::Change;
 use crate::dml::rules::Rules;
 use crate::large_values::{Reference, ValueWrites, check_row_size, split, split_new, value_key};
 use crate::row_lock::are_identical;
@@ -23,6 +24,31 @@ pub(in crate::dml) struct Replacement {
     /// The old row's out-of-line values.
     pub large: Vec<Reference>,
     pub new: Row,
+}
+
+impl Replacement {
+    /// Whether the row gives up or takes a value of a unique index. A change of region alone does neither.
+    pub(super) fn changes_unique_key(&self, table: &Table) -> bool {
+        let differs = |id| table.position_of_id(id).is_none_or(|at| !are_identical(&self.old[at], &self.new[at]));
+        table.all_indexes().any(|index| index.unique && index.declared_column_ids().any(differs))
+    }
+
+    /// The change to record once the row is written. In an exchange of unique keys, its old version is recorded as deleted.
+    pub(super) fn as_change(&self, table: &Table, is_in_exchange: bool) -> Change<'_> {
+        assert!(
+            self.large
+                .iter()
+                .filter_map(|value| table.position_of_id(value.column_id))
+                .all(|at| !self.old[at].is_null()),
+            "change_commits_with_row: a row is recorded without its large values"
+        );
+
+        if is_in_exchange && self.changes_unique_key(table) {
+            Change::insert(&self.new).as_half()
+        } else {
+            Change::update(&self.old, &self.new)
+        }
+    }
 }
 
 /// A row that is deleted.
@@ -44,8 +70,8 @@ pub(in crate::dml) struct Entries<'r> {
     pub(super) moved: Vec<Bytes>,
     /// A row takes a unique key that a later one gives up.
     pub(super) has_exchange: bool,
-    /// The old rows have been removed from the table's shadow.
-    pub(super) is_shadow_vacated: bool,
+    /// The old rows have been removed from the table's shadow, and recorded as deleted.
+    pub(super) is_vacated: bool,
 }
 
 /// A unique key that a new row takes.
@@ -94,7 +120,7 @@ impl<'r> Entries<'r> {
         let mut entries = Self::of_update(running, rules, changes)?;
         // One of those may have taken a value that only moves between regions.
         add_rivals(rules, &mut entries.claims, &[])?;
-        Ok(Entries { is_shadow_vacated: true, ..entries })
+        Ok(Entries { is_vacated: true, ..entries })
     }
 
     /// Whether it takes any unique key.
