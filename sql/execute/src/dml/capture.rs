@@ -19,7 +19,7 @@ mod filter;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_catalog::Table;
+use sql_catalog::{ANY_TABLE, LockMode, Table, TableUse};
 use sql_changes::{Entry, RecordedTable, RowChange, Rows, Truncate, Tuple};
 use sql_context::cpu::TimeSlice;
 use sql_context::interrupt::guarded;
@@ -30,6 +30,10 @@ use sql_types::{Datum, TypeSettings, format_text};
 
 use self::filter::RowFilter;
 use crate::Running;
+
+/// The table use of a statement whose changes may be recorded, but that holds ROW EXCLUSIVE on no table. It makes the creation
+/// of a slot wait for the statement's transaction (`slot_starts_at_snapshot`).
+pub const RECORDED_WRITE: TableUse = (ANY_TABLE, LockMode::RowExclusive);
 
 /// An entry is appended once its rows have this size.
 const ENTRY_BYTES: usize = 64 << 10;

@@ -189,7 +189,12 @@ impl RowChange {
     }
 
     /// Loads the large values that the change needs from rows of its own table.
-    pub async fn load(&self, running: &Running, loader: ValueLoader<'_>, rows: &mut [KeyValue]) -> Result<(), SqlError> {
+    pub async fn load(
+        &self,
+        running: &Running,
+        loader: ValueLoader<'_>,
+        rows: &mut [KeyValue],
+    ) -> Result<(), SqlError> {
         let unread = self.rules.unloaded(running);
         loader.load(rows, &|id| self.rules.table.position_of_id(id).is_some_and(|at| !unread.contains(&at))).await
     }

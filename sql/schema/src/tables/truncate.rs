@@ -8,7 +8,7 @@ use sql_catalog::partition_dump::{loading_root, stop_rerouting};
 use sql_catalog::{Command, Descriptor, EnabledRoles, Privileges, SequenceDescriptor, Table};
 use sql_error::{SqlError, code};
 use sql_execute::Actor;
-use sql_execute::dml::capture::record_truncate;
+use sql_execute::dml::capture::{RECORDED_WRITE, record_truncate};
 use sql_execute::dml::triggers::Triggers;
 use sqlparser::ast;
 
@@ -42,6 +42,7 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         }
     }
     ddl.lock_tables(&tables, ddl.lock_mode).await?;
+    ddl.host.use_tables(&[], &[RECORDED_WRITE]).await?;
 
     let named = tables.len();
     let cascades = truncate.cascade == Some(ast::CascadeOption::Cascade);

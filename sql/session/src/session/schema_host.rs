@@ -9,6 +9,7 @@ use sql_context::{RunAs, SessionBase, SessionView};
 use sql_error::{SqlError, code};
 use sql_execute::Running;
 use sql_execute::detached::DetachedSessions;
+use sql_execute::dml::capture::RECORDED_WRITE;
 use sql_execute::dml::program::WriteProgram;
 use sql_execute::executor::Explanation;
 use sql_execute::report::Constants;
@@ -210,6 +211,7 @@ impl Host for SchemaHost<'_> {
             let Some(planned @ Planned { plan: Plan::Rows(source), .. }) = self.source.as_deref() else {
                 return Err(SqlError::internal("the source of a table was not planned"));
             };
+            self.session.use_tables(&[], &[RECORDED_WRITE]).await?;
             let mut running = self.session.running_plan(planned, params);
             running.may_load = !planned.is_eager && self.session.may_load(&table);
 
