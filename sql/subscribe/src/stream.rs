@@ -174,6 +174,9 @@ impl Follower<'_> {
                 Action::Truncate { relations, restarts_identity }
             }
             Message::Begin { commit_lsn, .. } => {
+                if let Some(stop_lsn) = self.claim.subscription.options.stop_lsn.filter(|stop| commit_lsn >= *stop) {
+                    return self.stop_at(stop_lsn).await;
+                }
                 self.open = Some(Position { commit_lsn, ordinal: 0 });
                 self.received_lsn = self.received_lsn.max(commit_lsn);
                 return Ok(());
@@ -191,6 +194,13 @@ impl Follower<'_> {
             Message::Origin { .. } | Message::Type { .. } => return Ok(()),
         };
         self.add(action).await
+    }
+
+    /// Commits all that precedes `stop_lsn`, and waits for the DDL that restarts the job.
+    async fn stop_at(&mut self, stop_lsn: u64) -> Result<(), Halt> {
+        self.received.lsn = self.received.lsn.max(stop_lsn);
+        self.commit().await?;
+        Err(self.stream.keep_alive().await.into())
     }
 
     async fn add(&mut self, action: Action) -> Result<(), Halt> {

@@ -70,6 +70,9 @@ pub struct SubscriptionOptions {
     /// `synchronous_commit`. Every commit is durable, which satisfies every value.
     #[serde(rename = "synchronous_commit")]
     pub synchronous_commit: String,
+    /// `stop_lsn`: the job waits before the first source transaction that commits at or above it.
+    #[serde(rename = "stop_lsn", default, skip_serializing_if = "Option::is_none")]
+    pub stop_lsn: Option<u64>,
 }
 
 catalog_object!(SubscriptionDescriptor { kind: |_| SubscriptionDescriptor::KIND, parent: Database(database_id) });
@@ -99,6 +102,7 @@ impl Default for SubscriptionOptions {
             is_binary: false,
             streaming: 'f',
             synchronous_commit: "off".to_owned(),
+            stop_lsn: None,
         }
     }
 }

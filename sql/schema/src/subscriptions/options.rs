@@ -108,6 +108,9 @@ impl Options {
             }
             options.synchronous_commit = level;
         }
+        if self.has("stop_lsn") {
+            options.stop_lsn = self.lsn("stop_lsn")?;
+        }
         self.finish()
     }
 
@@ -124,10 +127,12 @@ impl Options {
 
     /// The LSN of SKIP. `None` stands for `NONE`.
     pub fn for_skip(mut self) -> Result<Option<u64>, SqlError> {
-        let text = self.text("lsn")?;
-        self.finish()?;
+        let lsn = self.lsn("lsn")?;
+        self.finish().map(|()| lsn)
+    }
 
-        let Some(text) = text.filter(|text| text != "none") else { return Ok(None) };
+    fn lsn(&mut self, name: &str) -> Result<Option<u64>, SqlError> {
+        let Some(text) = self.text(name)?.filter(|text| text != "none") else { return Ok(None) };
         match sql_upstream::parse_lsn(&text) {
             Some(0) => Err(invalid(format!("invalid WAL location (LSN): {text}"))),
             Some(lsn) => Ok(Some(lsn)),
