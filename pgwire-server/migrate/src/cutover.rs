@@ -65,9 +65,10 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
     reverse(migration).await
 }
 
-/// Undoes or completes an interrupted exchange.
+/// Undoes or completes what an interrupted command has left half done.
 pub(crate) async fn recover(migration: &mut Migration) -> Result<()> {
     match migration.state.step {
+        Step::Aligning => replication::resume(migration).await,
         Step::Switching => {
             let name = migration.state.replication_name();
             fence::open(&mut migration.primary).await?;

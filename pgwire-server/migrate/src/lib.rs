@@ -4,6 +4,9 @@
 //! writes. The other is the *standby*, which is fenced and subscribes to the primary.
 //!
 //! ```text
+//!                             Aligning
+//!                                ▲ verification
+//!                                ▼
 //!   check ─▶ Schema ─▶ Copy ─▶ Follow ─▶ Finishing ─▶ Finished
 //!                               │ ▲ ▲
 //!             --switch-over or  │ │ └───────── Admitting

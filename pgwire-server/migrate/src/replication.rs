@@ -15,8 +15,8 @@ use crate::migration::Migration;
 use crate::progress::{Bar, Progress};
 use crate::server::Server;
 use crate::session::{printable, sqlstate};
+use crate::state::Step;
 
-pub(crate) const READ_MARKER: &str = "SELECT token FROM meridian_migration.marker";
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a slot may stay active after its subscription is gone.
@@ -54,6 +54,24 @@ pub(crate) async fn subscribe(subscriber: &mut Server, publisher: &Server, name:
 pub(crate) async fn set_enabled(subscriber: &mut Server, name: &str, is_enabled: bool) -> Result<()> {
     let action = if is_enabled { "ENABLE" } else { "DISABLE" };
     subscriber.session.execute(&format!("ALTER SUBSCRIPTION {name} {action}")).await
+}
+
+/// Makes the target, as the standby, wait before the first transaction that commits at or above `lsn`.
+pub(crate) async fn stop_at(migration: &mut Migration, lsn: &str) -> Result<()> {
+    if migration.state.step != Step::Aligning {
+        migration.advance(Step::Aligning).await?;
+    }
+    let name = migration.state.replication_name();
+    migration.standby.session.execute(&format!("ALTER SUBSCRIPTION {name} SET (stop_lsn = '{lsn}')")).await
+}
+
+/// Undoes [`stop_at`].
+pub(crate) async fn resume(migration: &mut Migration) -> Result<()> {
+    let name = migration.state.replication_name();
+    if has_subscription(&mut migration.standby, &name).await? {
+        migration.standby.session.execute(&format!("ALTER SUBSCRIPTION {name} SET (stop_lsn = NONE)")).await?;
+    }
+    migration.advance(Step::Follow).await
 }
 
 pub(crate) async fn has_slot(publisher: &mut Server, name: &str) -> Result<bool> {
@@ -94,12 +112,16 @@ pub(crate) async fn write_marker(migration: &mut Migration) -> Result<String> {
     Ok(migration.primary.session.row::<1>(statement).await?.concat())
 }
 
-/// Waits until the standby has a marker, and shows the lag meanwhile.
 pub(crate) async fn await_marker(migration: &mut Migration, marker: &str) -> Result<()> {
+    await_row(migration, &format!("meridian_migration.marker WHERE token = '{marker}'")).await
+}
+
+/// Waits until `SELECT FROM {source}` has a row on the standby, and shows the lag meanwhile.
+pub(crate) async fn await_row(migration: &mut Migration, source: &str) -> Result<()> {
     let name = migration.state.replication_name();
     let mut progress = Progress::new();
     let mut reported = Instant::now();
-    while migration.standby.session.value(READ_MARKER).await? != marker {
+    while !migration.standby.session.exists(source).await? {
         if reported.elapsed() > REPORT_INTERVAL {
             let message = health(&mut migration.primary, &mut migration.standby, &name).await?;
             progress.show(vec![Bar { message, done: 0, total: None }]);

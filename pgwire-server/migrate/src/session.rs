@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use sql_error::SqlError;
-use sql_upstream::{ConnectOptions, Connection, ConnectionInfo, Dialer, TcpDialer};
+use sql_upstream::{ConnectOptions, Connection, ConnectionInfo, Dialer, NewSlot, TcpDialer};
 
 use crate::address::Address;
 
@@ -60,8 +60,26 @@ impl Session {
 
     /// Connects, and keeps the server's defaults.
     pub async fn open_unchanged(address: &Address) -> Result<Session> {
+        Session::connect(address, ConnectionInfo::parse(&address.secret_string())?.without_replication()).await
+    }
+
+    /// Begins a transaction with the snapshot of a temporary slot, and returns the LSN before which it sees all commits.
+    pub async fn begin_at_slot(&mut self, address: &Address, slot: &str) -> Result<String> {
+        const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+        let mut sender = Session::connect(address, ConnectionInfo::parse(&address.secret_string())?).await?;
+        sender.execute(BEGIN).await?;
+        let slot = NewSlot { name: slot, is_temporary: true, uses_snapshot: true, fails_over: false };
+        let lsn = sender.0.create_slot(slot).await.map_err(describe)?;
+
+        // The slot would retain the log for as long as its session lives.
+        let snapshot = sender.value("SELECT pg_export_snapshot()").await?;
+        self.execute(&format!("{BEGIN}; SET TRANSACTION SNAPSHOT '{snapshot}'")).await?;
+        sender.0.close().await;
+        Ok(sql_upstream::format_lsn(lsn))
+    }
+
+    async fn connect(address: &Address, info: ConnectionInfo) -> Result<Session> {
         let dialer: Arc<dyn Dialer> = Arc::new(TcpDialer);
-        let info = ConnectionInfo::parse(&address.secret_string())?.without_replication();
         let options = ConnectOptions {
             application_name: NAME.to_owned(),
             user: address.user().to_owned(),

@@ -21,6 +21,8 @@ pub(crate) enum Step {
     Schema,
     Copy,
     Follow,
+    /// The target may be stopped at an LSN, for verification. An interruption is undone.
+    Aligning,
     /// The primary may be fenced. An interruption is undone.
     Switching,
     /// The sides have changed roles, and the new primary may still be fenced. An interruption is completed.
@@ -38,10 +40,11 @@ pub(crate) enum Verification {
 }
 
 const SIDES: [(Side, &str); 2] = [(Side::Source, "source"), (Side::Target, "target")];
-const STEPS: [(Step, &str); 7] = [
+const STEPS: [(Step, &str); 8] = [
     (Step::Schema, "schema"),
     (Step::Copy, "copy"),
     (Step::Follow, "follow"),
+    (Step::Aligning, "aligning"),
     (Step::Switching, "switching"),
     (Step::Admitting, "admitting"),
     (Step::Finishing, "finishing"),

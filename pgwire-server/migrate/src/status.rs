@@ -12,6 +12,9 @@ pub(crate) async fn print(source: &mut Server, to: &Endpoint) -> Result<()> {
     match state.step {
         Step::Schema => println!("The target's schema is being created."),
         Step::Copy | Step::Follow => println!("The {primary} accepts writes, and the {standby} follows it."),
+        Step::Aligning => {
+            println!("The target is stopped briefly for verification. If that command has died, run it again now.");
+        }
         Step::Switching | Step::Admitting => {
             println!("A switch is under way, and writes may be paused. If its command has died, run it again now.");
         }

@@ -1,7 +1,11 @@
 //! Snapshots of the two sides at the same point of the stream.
 //!
-//! A few tables are locked against writes until the standby shows a marker that was written under that lock. Snapshots
-//! taken in between have the same rows of those tables. Only the first lock is waited for, so no deadlock can form.
+//! While the source is the primary, the application notices nothing. A temporary slot gives a snapshot with its LSN,
+//! the target's subscription stops at that LSN, and `AS OF SYSTEM TIME` keeps that state readable once it has moved on.
+//!
+//! PostgreSQL's subscriptions cannot stop at an LSN. So in the other direction a few tables are locked against writes
+//! until the standby shows a marker that was written under that lock. Snapshots taken in between have the same rows of
+//! those tables. Only the first lock is waited for, so no deadlock can form.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,10 +15,12 @@ use tokio::time::{Instant, timeout};
 
 use crate::inventory::Table;
 use crate::migration::Migration;
-use crate::replication::{self, READ_MARKER};
-use crate::server::Server;
+use crate::replication;
+use crate::server::{Server, Side};
 use crate::session::{Session, Transient, sqlstate};
 
+const READ_MARKER: &str = "SELECT token FROM meridian_migration.marker";
+const LOWEST_LSN: &str = "0/1";
 /// How long further tables are added to the lock, if nothing is writing to them.
 const GATHERING_TIME: Duration = Duration::from_millis(100);
 
@@ -31,13 +37,36 @@ impl Snapshots {
         let (primary, standby) =
             tokio::try_join!(migration.primary.another_session(), migration.standby.another_session())?;
         let mut snapshots = Snapshots { primary, standby, tables: Vec::new() };
-        let mut holder = migration.primary.another_session().await?;
         replication::catch_up(migration).await?;
+        if migration.state.primary == Side::Source {
+            snapshots.at_lsn(migration).await?;
+            snapshots.tables.extend(pending.drain(..));
+            return Ok(snapshots);
+        }
 
+        let mut holder = migration.primary.another_session().await?;
         let limit = migration.max_pause;
         let aligned = timeout(limit, snapshots.under_lock(migration, &mut holder, pending)).await;
         aligned.map_err(|_| Transient(format!("the standby did not catch up within --max-pause of {limit:?}")))??;
         Ok(snapshots)
+    }
+
+    async fn at_lsn(&mut self, migration: &mut Migration) -> Result<()> {
+        // The slot's LSN is known only afterwards, so the target must first stop where it is.
+        replication::stop_at(migration, LOWEST_LSN).await?;
+        let marker = replication::write_marker(migration).await?;
+        let name = migration.state.replication_name();
+        let slot = format!("{name}_{}", &marker[..8]);
+        let lsn = self.primary.begin_at_slot(&migration.primary.endpoint.address, &slot).await?;
+
+        replication::stop_at(migration, &lsn).await?;
+        let applied = format!("pg_subscription_status WHERE subname = '{name}' AND applied_lsn >= '{lsn}'");
+        replication::await_row(migration, &applied).await?;
+
+        // The last applied commit may still be in its commit wait, which a later commit outlasts.
+        past_time(&mut migration.standby).await?;
+        pin(&mut migration.standby, &mut self.standby, &marker).await?;
+        replication::resume(migration).await
     }
 
     async fn under_lock(
