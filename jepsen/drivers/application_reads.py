@@ -115,7 +115,8 @@ def prepare(postgres: psycopg.Connection, requests: list[Request], rows: int) ->
 
 
 def compare(application: Application, requests: list[Request], arguments: argparse.Namespace) -> Comparison:
-    database = application.create_database(arguments.port)
+    application.create_database(arguments.port)
+    database = application.database
     with connect(arguments.port, database) as meridian, connect(arguments.postgres_port, database) as postgres:
         schemas = "SELECT quote_ident(nspname) FROM pg_namespace WHERE nspname !~ '^pg_|^information_schema' ORDER BY oid"
         set_path = f"SET search_path = {', '.join(name for (name,) in postgres.execute(schemas))}".encode()

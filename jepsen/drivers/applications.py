@@ -43,6 +43,10 @@ class Application:
         return PREFIXES / self.name
 
     @property
+    def database(self) -> str:
+        return "app_" + self.name.replace("-", "_")
+
+    @property
     def log(self) -> Path:
         return PREFIXES / f"{self.name}.log"
 
@@ -75,20 +79,16 @@ class Application:
             subprocess.run(command, check=True, env={**os.environ, "PATH": self.search_path})
         stamp.write_text(repr(commands))
 
-    def create_database(self, port: int) -> str:
-        name = "app_" + self.name.replace("-", "_")
-        database = sql.Identifier(name)
+    def create_database(self, port: int) -> None:
+        database = sql.Identifier(self.database)
         with psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True) as db:
             db.execute(sql.SQL("DROP DATABASE IF EXISTS {} WITH (FORCE)").format(database))
             db.execute(sql.SQL("CREATE DATABASE {} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'").format(database))
             if level := " ".join(self.needs("isolation")):
                 db.execute(sql.SQL("ALTER DATABASE {} SET default_transaction_isolation = {}").format(database, level))
-        return name
 
-    def run(self, sql_port: int, http_port: int, directory: Path) -> bool:
-        database = self.create_database(sql_port)
-        (directory / "node_modules").symlink_to(self.prefix / "node_modules")
-        environment = {
+    def environment(self, sql_port: int, http_port: int, directory: Path) -> dict[str, str]:
+        return {
             "PATH": self.search_path,
             "PREFIX": str(self.prefix),
             "LD_LIBRARY_PATH": ":".join(map(str, self.prefix.glob("usr/lib/*-linux-gnu"))),
@@ -99,16 +99,20 @@ class Application:
             "PGHOST": "127.0.0.1",
             "PGPORT": str(sql_port),
             "PGUSER": "postgres",
-            "PGDATABASE": database,
-            "DATABASE_URL": f"postgresql://postgres@127.0.0.1:{sql_port}/{database}",
+            "PGDATABASE": self.database,
+            "DATABASE_URL": f"postgresql://postgres@127.0.0.1:{sql_port}/{self.database}",
             "HTTP_PORT": str(http_port),
         }
+
+    def run(self, sql_port: int, http_port: int, directory: Path) -> bool:
+        self.create_database(sql_port)
+        (directory / "node_modules").symlink_to(self.prefix / "node_modules")
         PREFIXES.mkdir(parents=True, exist_ok=True)
         with self.log.open("w") as output:
             process = subprocess.Popen(
                 ["timeout", str(TIMEOUT_SECONDS), "bash", self.script],
                 cwd=directory,
-                env=environment,
+                env=self.environment(sql_port, http_port, directory),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
