@@ -73,6 +73,7 @@ mod operator_class;
 pub mod partition_dump;
 pub mod partition_map;
 pub mod peer_message;
+pub mod origins;
 pub mod pg_catalog;
 mod pin;
 pub mod prepared;

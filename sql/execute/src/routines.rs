@@ -16,8 +16,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use sql_bind::tree::RoutineCall;
+use sql_catalog::pg_catalog::SessionFunction;
 use sql_catalog::{Command, Table};
-use sql_context::{RunAs, User, Users};
+use sql_context::{PostgresVersion, RunAs, User, Users};
 use sql_error::{SqlError, code};
 use sql_types::{Datum, Field, PgType, UserTypes};
 use tokio::sync::{Notify, oneshot};
@@ -41,8 +42,10 @@ pub enum Invocation {
     CurrentPolicy(Vec<Datum>),
     /// The text of a query that may not write. Gives each of its rows as one record.
     Query(String),
-    /// A function on large objects, with arguments that are not NULL.
-    LargeObject(sql_catalog::pg_catalog::LargeObjectFunction, Vec<Datum>),
+    /// A built-in function. Unless it returns a set, no argument is NULL.
+    Session(SessionFunction, Vec<Datum>),
+    /// The rows of a system table that the session serves, by the table's OID and the version of its layout.
+    SystemRows(u32, PostgresVersion),
 }
 
 /// The state of a function between two of its rows, whose type only the session knows. It is empty before the first row and after

@@ -120,14 +120,6 @@ fn connection(r: &mut Registry) {
 }
 
 fn monitoring(r: &mut Registry) {
-    // Monitors call these for each standby and replication slot, of which there are none.
-    for function in ["pg_current_wal_lsn", "pg_current_wal_insert_lsn", "pg_current_wal_flush_lsn"] {
-        r.strict(function, &[], PgType::Lsn, |_, _| {
-            Err(SqlError::unsupported("a cluster-wide WAL position").detail("Each range has its own Raft log."))
-        })
-        .volatile();
-    }
-
     // As on a primary server.
     for (function, result) in [
         ("pg_last_wal_receive_lsn", PgType::Lsn),

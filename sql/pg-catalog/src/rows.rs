@@ -101,6 +101,7 @@ pub fn rows(table: &SystemTable, context: &Context, selection: &Selection) -> Ve
 pub fn constant_rows(table: &SystemTable) -> Option<&'static [Row]> {
     let is_constant = table.kind == 'r'
         && table.name != "pg_language"
+        && !table.is_served_by_session()
         && builtin::newer_rows(table).is_none()
         && lookup_maker(table).is_none()
         && subscriptions_view(table).is_none()

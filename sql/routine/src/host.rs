@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use sql_bind::Variables;
 use sql_bind::tree::RoutineCall;
-use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
+use sql_catalog::pg_catalog::{Context, SessionFunction, SystemTable};
 use sql_context::memory::ClientMemory;
 use sql_context::{RunAs, SessionBase};
 use sql_error::SqlError;
@@ -55,12 +55,15 @@ pub trait Host: Send + Sync + 'static {
     /// Evaluates [`sql_bind::tree::Effect::CurrentPolicy`] for these arguments.
     fn passes_current_policy<'a>(&'a mut self, args: &'a [Datum]) -> BoxFuture<'a, Result<bool, SqlError>>;
 
-    /// Executes a function on large objects.
-    fn call_large_object<'a>(
+    /// Executes a built-in function. Each value is a row of one column.
+    fn call_built_in<'a>(
         &'a mut self,
-        function: LargeObjectFunction,
+        function: SessionFunction,
         args: &'a [Datum],
-    ) -> BoxFuture<'a, Result<Datum, SqlError>>;
+    ) -> BoxFuture<'a, Result<KeptRows, SqlError>>;
+
+    /// The rows of a table that [the session serves](SystemTable::is_served_by_session).
+    fn system_rows(&mut self, table: &'static SystemTable) -> BoxFuture<'_, Result<KeptRows, SqlError>>;
 
     /// Checks a historical statement's access to its relations again, after its settings have changed.
     fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>>;

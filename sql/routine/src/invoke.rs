@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_catalog::pg_catalog::LargeObjectFunction;
+use sql_catalog::pg_catalog::{self, SessionFunction};
 use sql_catalog::{Language, Privileges, RoutineDescriptor};
 use sql_context::{RunAs, TriggerEvent};
 use sql_error::stack::level_async;
@@ -224,7 +224,8 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                 return Ok(rows);
             }
             Invocation::Query(text) => return Box::pin(statements::query_records(host, text)).await,
-            Invocation::LargeObject(function, args) => return call_large_object(host, *function, args).await,
+            Invocation::Session(function, args) => return call_built_in(host, *function, args).await,
+            Invocation::SystemRows(id, version) => return system_rows(host, *id, *version).await,
             Invocation::Routine(call, _) | Invocation::NextRows(call, ..) => {
                 if !call.is_authorized {
                     catalog.enabled_in(host.state().session).require(call.routine.securable(), Privileges::EXECUTE)?;
@@ -279,21 +280,24 @@ fn dropped() -> SqlError {
     SqlError::new(code::UNDEFINED_FUNCTION, "the function of a trigger was dropped")
 }
 
-async fn call_large_object<H: Host>(
-    host: &mut H,
-    function: LargeObjectFunction,
-    args: &[Datum],
-) -> Result<KeptRows, SqlError> {
+async fn call_built_in<H: Host>(host: &mut H, function: SessionFunction, args: &[Datum]) -> Result<KeptRows, SqlError> {
     if host.call_stack().computes_index_entry {
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "a function in an index cannot use large objects"));
+        let message = match function {
+            SessionFunction::LargeObject(_) => "a function in an index cannot use large objects".to_owned(),
+            _ => format!("a function in an index cannot call {}", function.name()),
+        };
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
     }
     host.apply_set_config()?;
     host.call_stack().effects += 1;
     host.call_stack().writes += u64::from(function.writes());
 
-    let mut rows = KeptRows::new(host.state().memory);
-    rows.push(vec![host.call_large_object(function, args).await?])?;
-    Ok(rows)
+    host.call_built_in(function, args).await
+}
+
+async fn system_rows<H: Host>(host: &mut H, id: u32, version: sql_context::PostgresVersion) -> Result<KeptRows, SqlError> {
+    let table = pg_catalog::table_by_oid(id).and_then(|table| table.in_version(version));
+    host.system_rows(table.ok_or_else(|| SqlError::internal("a system table has no such layout"))?).await
 }
 
 /// Executes a body with its routine's role and settings.
@@ -324,7 +328,7 @@ async fn run_body<H: Host>(
             values
         }
         Invocation::EventTrigger(_, event) => plpgsql::run_event_trigger(host, invoke, body, routine, &event).await,
-        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::LargeObject(..) | Invocation::Query(_) => {
+        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::Session(..) | Invocation::SystemRows(..) | Invocation::Query(_) => {
             Err(SqlError::internal("the invocation has no routine"))
         }
     };

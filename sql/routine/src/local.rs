@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use futures::future::BoxFuture;
 use shortcuts::Shortcut;
 use sql_bind::tree::{EvalContext, Expr, Op, RoutineCall, Step, Traits};
-use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
+use sql_catalog::pg_catalog::{Context, SessionFunction, SystemTable};
 use sql_context::interrupt::guarded;
 use sql_context::memory::ClientMemory;
 use sql_context::{RunAs, Users};
@@ -222,11 +222,15 @@ impl<P: Send + Sync + 'static> Host for LocalHost<P> {
         Box::pin(async { refuse() })
     }
 
-    fn call_large_object<'a>(
+    fn call_built_in<'a>(
         &'a mut self,
-        _: LargeObjectFunction,
+        _: SessionFunction,
         _: &'a [Datum],
-    ) -> BoxFuture<'a, Result<Datum, SqlError>> {
+    ) -> BoxFuture<'a, Result<KeptRows, SqlError>> {
+        Box::pin(async { refuse() })
+    }
+
+    fn system_rows(&mut self, _: &'static SystemTable) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
         Box::pin(async { refuse() })
     }
 

@@ -9,7 +9,7 @@ use sql_bind::{Binder, Clause, Site};
 use sql_catalog::definition::{Definition, Reference, StoredDefinition};
 use sql_catalog::dependency::{DependencyKind, ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::pg_catalog::LargeObjectFunction;
+use sql_catalog::pg_catalog::SessionFunction;
 use sql_catalog::{
     Acl, Catalog, ColumnDescriptor, Descriptor, Privileges, Table, TableDescriptor, TablePart, TypeDescriptor,
 };
@@ -135,7 +135,7 @@ fn summarize_table(table: &mut TableDescriptor, mut types: BTreeSet<u32>, catalo
     table.types =
         types.map(|ty| TypeDescriptor { comment: None, acl: Acl::default(), ..TypeDescriptor::clone(ty) }).collect();
 
-    // The session executes `set_config` and the functions on large objects as it does a routine. Generated columns and
+    // The session executes `set_config` and some other built-in functions as it does a routine. Generated columns and
     // indexes do not count: their functions are immutable, so rows can still be written in batches.
     let domain_defaults = table.types.iter().filter_map(|ty| ty.domain()?.default.as_ref());
     let defaults = table.columns.iter().filter_map(|column| column.default.as_ref());
@@ -143,7 +143,7 @@ fn summarize_table(table: &mut TableDescriptor, mut types: BTreeSet<u32>, catalo
     let names_routines = defaults.chain(checks).chain(domain_defaults).any(|expression| match expression.resolved() {
         Some(tree) => {
             calls_routine(tree)
-                || LargeObjectFunction::names().chain(["set_config"]).any(|name| tree.calls_built_in(name))
+                || SessionFunction::names().chain(["set_config"]).any(|name| tree.calls_built_in(name))
         }
         None => table.names_routines,
     });

@@ -3,6 +3,8 @@
 mod access;
 mod advisory;
 mod as_of;
+mod built_in;
+mod cleanup;
 mod conflict;
 mod conflict_counts;
 mod constraints;
@@ -22,6 +24,7 @@ mod log_in;
 mod modes;
 mod nested;
 mod notify;
+mod origins;
 mod outage;
 mod outcome;
 mod owned_work;
@@ -37,6 +40,7 @@ mod schema_host;
 mod schema_jobs;
 mod settings;
 mod signals;
+mod slots;
 mod statement_log;
 mod statement_trace;
 mod stoppable;
@@ -171,6 +175,10 @@ pub struct Session {
     advisory_locks: Arc<AdvisoryLocks>,
     /// Present once it has made a temporary object.
     temporary: Option<Box<sql_schema::TemporaryStore>>,
+    temporary_slots: slots::TemporarySlots,
+    origin: Option<Box<origins::SessionOrigin>>,
+    /// The number of calls whose effects can be neither undone nor repeated, such as consuming a slot's changes.
+    irreversible_calls: u64,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
     /// The time of the latest statement's historical source. Retries keep it.
@@ -240,6 +248,9 @@ impl Session {
             deferred: Arc::default(),
             advisory_locks: Arc::default(),
             temporary: None,
+            temporary_slots: slots::TemporarySlots::default(),
+            origin: None,
+            irreversible_calls: 0,
             has_commit_actions: false,
             source_time: None,
             expected_writers: 0,

@@ -35,6 +35,7 @@ impl Binder<'_> {
             ..Item::default()
         };
 
+        self.exprs.calls_routines |= table.is_served_by_session();
         let mut rel = Rel::leaf(Node::System(table, first));
         if let ("pg_sequences", Some(last_value)) = (table.name, item.columns.last_mut()) {
             // The catalog puts the sequence's OID there.

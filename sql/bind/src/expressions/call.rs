@@ -2,7 +2,7 @@
 
 use sql_catalog::Extension;
 use sql_catalog::definition::{Call, CallSyntax, Callee};
-use sql_catalog::pg_catalog::{self, FunctionEntry, LargeObjectFunction, SizeFunction, StatisticsFunction};
+use sql_catalog::pg_catalog::{self, FunctionEntry, SessionFunction, SizeFunction, StatisticsFunction};
 use sql_error::SqlError;
 use sql_functions::{Resolved, no_function};
 use sql_types::{CastContext, Datum, PgType, Type, cast_context};
@@ -89,6 +89,9 @@ impl ExprBuilder<'_> {
     /// A call of a built-in function whose last argument stands behind VARIADIC.
     pub(crate) fn spread_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
         self.require_execute(name, &args)?;
+        if is_session_function(name) {
+            return self.session_call(name, args, true);
+        }
         self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 
@@ -155,7 +158,8 @@ impl ExprBuilder<'_> {
                     None => self.operator(symbol, args.remove(0), args.remove(0)),
                 }
             }
-            _ => self.large_object_or_registry_call(name, args),
+            _ if is_session_function(name) => self.session_call(name, args, false),
+            _ => self.call(name, args),
         }
     }
 
@@ -257,19 +261,19 @@ impl ExprBuilder<'_> {
         Ok(Expr::new(Op::Effect(Effect::Advisory(advisory)), self.coerce_all(args, wanted)?, result))
     }
 
-    fn large_object_or_registry_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        let overloads = Vec::from_iter(LargeObjectFunction::named(name));
-        if overloads.is_empty() {
-            return self.call(name, args);
-        }
-
+    /// With `spreads`, the last argument follows VARIADIC.
+    fn session_call(&mut self, name: &str, args: Vec<Expr>, spreads: bool) -> Result<Expr> {
         let given = Vec::from_iter(args.iter().map(|arg| arg.ty.base));
-        let found = overloads.into_iter().find(|(wanted, ..)| fits(&given, wanted));
-        let (wanted, result, function) = found.ok_or_else(|| no_function(name, &given))?;
+        let found = SessionFunction::overloads(name, given.len(), spreads).find(|(wanted, _)| fits(&given, wanted));
+        let (wanted, function) = found.ok_or_else(|| no_function(name, &given))?;
 
         self.calls_routines = true;
-        Ok(Expr::new(Op::Effect(Effect::LargeObject(function)), self.coerce_all(args, wanted)?, result))
+        Ok(Expr::new(Op::Effect(Effect::Session(function)), self.coerce_all(args, &wanted)?, function.result()))
     }
+}
+
+fn is_session_function(name: &str) -> bool {
+    SessionFunction::names().any(|known| known == name)
 }
 
 /// Whether a function of this name is there without an extension.
@@ -285,7 +289,7 @@ pub fn is_built_in(name: &str) -> bool {
 pub(crate) fn is_implemented(name: &str) -> bool {
     EFFECTS.iter().any(|(known, ..)| *known == name)
         || StatisticsFunction::named(name).is_some()
-        || LargeObjectFunction::named(name).next().is_some()
+        || is_session_function(name)
         || sql_functions::exists(name)
 }
 
@@ -347,4 +351,5 @@ pub(crate) fn built_in_accepts(name: &str, types: &[Type], has_names: bool) -> b
     signatures.is_empty()
         || signatures.iter().any(|own| fits(&own.inputs))
         || EFFECTS.iter().any(|(known, inputs, ..)| *known == name && fits(inputs))
+        || SessionFunction::overloads(name, given.len(), false).any(|(inputs, _)| fits(&inputs))
 }

@@ -60,8 +60,8 @@ pub enum Effect {
     Advisory(Advisory),
     /// `query_to_xml` and `table_to_xml`, whose query the session executes.
     QueryToXml,
-    /// A function on large objects, which the session executes.
-    LargeObject(sql_catalog::pg_catalog::LargeObjectFunction),
+    /// A function that the session executes.
+    Session(sql_catalog::pg_catalog::SessionFunction),
 }
 
 impl Effect {

@@ -36,6 +36,7 @@ impl BuiltIn {
     /// Whether PUBLIC starts without EXECUTE on the functions of this name.
     pub fn is_restricted_function(name: &str) -> bool {
         name.starts_with("pg_stat_reset")
+            || name.starts_with("pg_replication_origin_")
             || matches!(name, "pg_reload_conf" | "pg_stat_statements_reset" | "pg_statement_statistics_reset")
     }
 

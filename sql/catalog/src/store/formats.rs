@@ -74,6 +74,10 @@ fn leases_and_locks() {
     let pin = golden.json("OlderPin", OlderPin(16_384, 4, LockMode::RowExclusive));
     golden.json("Lease", Lease { incarnation: 2, version: 5, expiration_ns: 6, pins: vec![pin] });
 
+    golden.bytes("origin names", crate::origins::names_key());
+    golden.json("origin names, value", std::collections::BTreeMap::from([(1_u16, "upstream".to_owned())]));
+    golden.bytes("origin progress", crate::origins::progress_key(258));
+    golden.bytes("origin in use", crate::origins::session_key(258));
     golden.bytes("backup proof", backup_proofs::key(258));
     golden.json("BackupProof", BackupProof { database_id: 1, backup_ns: 2, subdirectory: "/d".into(), job: 3 });
     let record = golden.json("RecordRef", RecordRef { id: [7; 16], anchor: vec![4, 255], since_ns: 8 });

@@ -227,8 +227,8 @@ impl<'p> Execution<'p> {
                 Op::Routine(call) => self.call_scalar(call, &values).await,
                 Op::Effect(Effect::CurrentPolicy) => Box::pin(self.passes_current_policy(&values)).await,
                 Op::Effect(effect) if *effect != Effect::Notify && values.iter().any(Datum::is_null) => Ok(Datum::Null),
-                Op::Effect(Effect::LargeObject(function)) => {
-                    let result = self.invoke(|| Invocation::LargeObject(*function, values.clone())).await?;
+                Op::Effect(Effect::Session(function)) => {
+                    let result = self.invoke(|| Invocation::Session(*function, values.clone())).await?;
                     Ok(result.into_iter().next().unwrap_or(Datum::Null))
                 }
                 Op::Effect(Effect::QueryToXml) => Box::pin(self.query_to_xml(&values)).await,
@@ -405,7 +405,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
-        Effect::CurrentPolicy | Effect::LargeObject(_) | Effect::QueryToXml => unreachable!("the session executes it"),
+        Effect::CurrentPolicy | Effect::Session(_) | Effect::QueryToXml => unreachable!("the session executes it"),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::NotificationUsage => return Ok(Box::pin(notification_usage(running)).await),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use sql_bind::tree::{ColumnId, Expr, Op, RoutineCall};
+use sql_bind::tree::{ColumnId, Effect, Expr, Op, RoutineCall};
 use sql_catalog::Language;
 use sql_functions::Rows;
 use sql_plan::physical::CtePlan;
@@ -55,6 +55,10 @@ pub(super) async fn functions<'p>(
             Op::Call(function) if function.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
                 function.rows(run.running.with_current_settings().functions(), &args)?
+            }
+            Op::Effect(Effect::Session(function)) if function.returns_set() => {
+                let args = run.eval_all(&call.args).await?;
+                Box::new(run.invoke(|| Invocation::Session(*function, args.to_vec())).await?.into_iter().map(Ok))
             }
             Op::Routine(routine) if call.returns_set() => {
                 let args = run.eval_all(&call.args).await?;

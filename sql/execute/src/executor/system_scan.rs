@@ -19,6 +19,7 @@ use super::cursor::{Opened, Operator};
 use super::large_object_scan::LargeObjectScan;
 use super::{Execution, Result};
 use crate::Running;
+use crate::routines::Invocation;
 
 /// The work that building the rows of one relation counts as.
 const LOOKUP_STEPS: usize = 256;
@@ -111,6 +112,10 @@ async fn build(table: &SystemTable, selection: &Selection, run: &mut Execution<'
         "pg_locks" => {
             let locks = peers.locks(Some(&context.session.activity), false).await;
             pg_locks(table, &context, &locks, (run.running.resources.database.now()?.wall_ns / 1_000) as i64)
+        }
+        _ if table.is_served_by_session() => {
+            let values = run.invoke(|| Invocation::SystemRows(table.oid, table.since)).await?;
+            values.chunks(table.columns.len()).map(<[Datum]>::to_vec).collect()
         }
         _ => return Ok(Source::Built(sql_pg_catalog::rows(table, &context, selection))),
     };

@@ -150,6 +150,9 @@ impl Session {
         if self.has_commit_actions {
             sql_schema::act_on_commit(&mut self.ddl()).await.map_err(of_whole_transaction)?;
         }
+        if self.origin.is_some() {
+            Box::pin(super::origins::before_commit(self)).await.map_err(of_whole_transaction)?;
+        }
         sql_schema::prepare_temporary_commit(&mut self.ddl()).await.map_err(of_whole_transaction)
     }
 }

@@ -40,7 +40,6 @@ pub(super) async fn call(
     args: &[Datum],
 ) -> Result<Datum, SqlError> {
     let transaction = session.handle().await?.transaction.clone();
-    transaction.require_sequential()?;
     session.open.is_unused = false;
     session.deferred.postponed.verify().await?;
 

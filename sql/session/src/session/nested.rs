@@ -7,7 +7,7 @@ use shortcuts::Shortcut;
 use sql_bind::Variables;
 use sql_bind::tree::{Expr, Op, RoutineCall, Traits};
 use sql_catalog::Catalog;
-use sql_catalog::pg_catalog::{Context, LargeObjectFunction};
+use sql_catalog::pg_catalog::{Context, SessionFunction, SystemTable};
 use sql_context::RunAs;
 use sql_context::memory::ClientMemory;
 use sql_error::stack::contained_async;
@@ -115,12 +115,16 @@ impl Host for Session {
         Box::pin(self.recheck_policy(args))
     }
 
-    fn call_large_object<'a>(
+    fn call_built_in<'a>(
         &'a mut self,
-        function: LargeObjectFunction,
+        function: SessionFunction,
         args: &'a [Datum],
-    ) -> BoxFuture<'a, Result<Datum, SqlError>> {
-        Box::pin(super::large_objects::call(self, function, args))
+    ) -> BoxFuture<'a, Result<KeptRows, SqlError>> {
+        Box::pin(super::built_in::call(self, function, args))
+    }
+
+    fn system_rows(&mut self, table: &'static SystemTable) -> BoxFuture<'_, Result<KeptRows, SqlError>> {
+        Box::pin(super::built_in::system_rows(self, table))
     }
 
     fn recheck_access<'a>(&'a mut self, tables: &'a [u32]) -> BoxFuture<'a, Result<(), SqlError>> {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryFutureExt;
+use kv_types::keys::TABLE;
 use sql_catalog::{Catalog, LockMode, Pin, TableLocks};
 use sql_context::SessionView;
 use sql_context::memory::Hold;
@@ -252,6 +253,7 @@ impl Session {
 
     fn has_work_before_commit(&self) -> bool {
         self.temporary.is_some()
+            || self.origin.is_some()
             || !self.deferred.is_empty()
             || !self.advisory_locks.is_empty()
             || self.may_have_lost_table_locks()
@@ -263,6 +265,15 @@ impl Session {
             && !self.settings.has_uncommitted_changes()
             && self.open.locked.is_empty()
             && self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_none() && handle.outbox.count() == 0)
+    }
+
+    /// Whether the open transaction has an ID, or has executed a statement that changes rows or definitions.
+    pub(super) fn has_written(&self) -> bool {
+        let Some(Handle { transaction, pin, ddl, .. }) = &self.open.handle else { return false };
+        ddl.is_some()
+            || pin.noted().iter().any(|(_, mode)| *mode == LockMode::RowExclusive)
+            || transaction.may_have_written(&[TABLE], &[TABLE + 1])
+            || self.activity.state.lock().transaction_number.is_some_and(|(owner, _)| owner == transaction.id())
     }
 
     /// Whether the open transaction has locked tables under a catalog lease that has run out.

@@ -89,6 +89,7 @@ async fn register(session: &mut Session, gid: &str) -> Result<(Entry, Option<Arc
     session.open.cursors.clear();
     session.before_commit().await?;
     // Deferred triggers may have done anything.
+    super::origins::check_preparable(session)?;
     check_preparable(session)?;
 
     // Writing intents may have to wait for other transactions.

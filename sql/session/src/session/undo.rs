@@ -52,6 +52,7 @@ pub(super) struct AttemptMark {
     random: SeededRandom,
     prepared: PreparedNames,
     large_objects: Descriptors,
+    irreversible_calls: u64,
 }
 
 impl SessionMark {
@@ -127,6 +128,7 @@ impl AttemptMark {
             random: session.activity.seeded_random.clone(),
             prepared: session.prepared.clone(),
             large_objects: session.open.large_objects.clone(),
+            irreversible_calls: session.irreversible_calls,
         }
     }
 
@@ -145,11 +147,12 @@ impl AttemptMark {
 
     /// Makes the session forget an attempt. Table locks stay, since the next attempt needs them too.
     ///
-    /// Returns `false` and changes nothing if the attempt must not be repeated, because it has moved an older cursor or
-    /// released an advisory lock.
+    /// Returns `false` and changes nothing if the attempt must not be repeated, because it has moved an older cursor,
+    /// changed a replication slot or released an advisory lock.
     #[must_use]
     pub async fn undo(&self, session: &mut Session) -> bool {
         if session.has_used_cursors(self.session.cursors)
+            || session.irreversible_calls != self.irreversible_calls
             || !session.advisory_locks.undo(self.session.advisory_locks).await
         {
             return false;
