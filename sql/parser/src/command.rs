@@ -31,7 +31,7 @@ impl StatementKind {
             Kind::TwoPhase { action: TwoPhaseAction::Prepare, .. } => "PREPARE TRANSACTION",
             Kind::TwoPhase { action: TwoPhaseAction::Commit, .. } => "COMMIT PREPARED",
             Kind::TwoPhase { action: TwoPhaseAction::Rollback, .. } => "ROLLBACK PREPARED",
-            Kind::Set { .. } | Kind::SetTransactionTime => "SET",
+            Kind::Set { .. } | Kind::SetTransactionTime { .. } => "SET",
             Kind::SetConstraints { .. } => "SET CONSTRAINTS",
             Kind::SetClusterSetting { .. } => "SET CLUSTER SETTING",
             Kind::Prepare { .. } => "PREPARE",

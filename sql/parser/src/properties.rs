@@ -144,7 +144,7 @@ impl Statement {
             Kind::Begin { .. } => controlling(Control::Begin),
             Kind::TwoPhase { action: TwoPhaseAction::Prepare, .. } => controlling(Control::End),
             Kind::TwoPhase { .. } => controlling(Control::EndPrepared),
-            Kind::SetTransactionTime => Properties { control: Some(Control::SetModes), ..SESSION },
+            Kind::SetTransactionTime { .. } => Properties { control: Some(Control::SetModes), ..SESSION },
             Kind::Set { set: Set::Transaction(_) | Set::SessionCharacteristics(_), .. } => {
                 Properties { control: Some(Control::SetModes), ..SETTING }
             }

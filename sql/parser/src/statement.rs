@@ -145,7 +145,7 @@ pub enum StatementKind {
     /// `SHOW TABLES | SCHEMAS | DATABASES | INDEXES FROM t | COLUMNS FROM t | CREATE TABLE t`: answered by a query.
     ShowObjects { what: &'static str, table: Option<ast::ObjectName> },
     /// `SET TRANSACTION AS OF SYSTEM TIME …` without other modes, and `SET TRANSACTION SNAPSHOT`.
-    SetTransactionTime,
+    SetTransactionTime { is_snapshot: bool },
     /// ANALYZE, VACUUM or both, and the tables that it names; none for all of the database.
     Analyze { is_vacuum: bool, is_analyze: bool, tables: Vec<Maintained>, skips_locked: bool },
     /// REINDEX SYSTEM, CLUSTER or CHECKPOINT, for which there is nothing to do: its tag, why, and what it names.

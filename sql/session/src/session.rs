@@ -18,6 +18,7 @@ mod execute;
 mod flows;
 mod function_call;
 mod historical_source;
+mod imported_snapshot;
 mod large_objects;
 mod limits;
 mod log_in;

@@ -231,11 +231,11 @@ impl Grammar<'_, '_> {
                 if !session && self.take("snapshot") {
                     let snapshot = self.snapshot_identifier()?;
                     *self.dialect.as_of.borrow_mut() = Some(snapshot);
-                    return Ok(StatementKind::SetTransactionTime);
+                    return Ok(StatementKind::SetTransactionTime { is_snapshot: true });
                 }
                 let modes = if self.at_end() { self.unexpected() } else { self.transaction_modes() }?;
                 if modes.is_empty() {
-                    return Ok(StatementKind::SetTransactionTime);
+                    return Ok(StatementKind::SetTransactionTime { is_snapshot: false });
                 }
                 if session { Set::SessionCharacteristics(modes) } else { Set::Transaction(modes) }
             }

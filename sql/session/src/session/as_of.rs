@@ -24,7 +24,7 @@ use sql_catalog::CutOff;
 use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::Statement;
+use sql_parser::{Statement, StatementKind};
 use sql_types::{CastContext, Datum, PgType, add_interval, cast, interval, parse_text};
 use sqlparser::ast;
 use txn::{RetryReason, Timestamp};
@@ -45,6 +45,14 @@ pub(super) struct AsOf {
     may_predate_catalog: bool,
     /// False for the source of a write, which would otherwise wait for its own transaction's DDL.
     pub locks_tables: bool,
+}
+
+/// The snapshot that a transaction has imported.
+pub(super) struct ImportedSnapshot {
+    /// Its time, as the operand of `AS OF SYSTEM TIME`.
+    pub time: Arc<ast::Expr>,
+    /// The client has not declared the transaction READ ONLY.
+    pub may_write: bool,
 }
 
 /// Where one attempt at a historical transaction reads.
@@ -190,6 +198,10 @@ impl Session {
         let (timestamp, bound) = if form == Form::Exact { (timestamp, None) } else { (now, Some(timestamp)) };
         self.open.as_of =
             Some(AsOf { asked: text, timestamp, bound, steps: 0, may_predate_catalog: false, locks_tables: true });
+        if matches!(**statement.kind, StatementKind::SetTransactionTime { is_snapshot: true }) {
+            let may_write = !self.modes().is_read_only;
+            self.open.imported_snapshot = Some(ImportedSnapshot { time: asked.clone(), may_write });
+        }
         self.force_read_only(true);
         Ok(())
     }

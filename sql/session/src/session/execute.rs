@@ -22,7 +22,7 @@ use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::undo::AttemptMark;
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, procedure, schema_jobs, tracking};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, imported_snapshot, procedure, schema_jobs, tracking};
 use crate::mutation::{self, Mutant};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
@@ -63,6 +63,9 @@ impl Session {
             None => Ok(()),
         };
         let result = match adopted {
+            Ok(()) if let Some(time) = imported_snapshot::source_time(self, &prepared.statement) => {
+                Box::pin(self.copy_from_snapshot(prepared, params, &options, time)).await
+            }
             Ok(()) => self.dispatch(prepared, params, &options).await,
             Err(error) => Err(error),
         };
@@ -91,6 +94,21 @@ impl Session {
                 Err(error)
             }
         }
+    }
+
+    /// Executes CREATE TABLE AS in a transaction that has imported the snapshot of this time.
+    async fn copy_from_snapshot(
+        &mut self,
+        prepared: &Prepared,
+        params: Vec<Datum>,
+        options: &ExecuteOptions,
+        time: Arc<sqlparser::ast::Expr>,
+    ) -> Result<Outcome, SqlError> {
+        let mut deadline = self.deadline(options);
+        let copy = deadline.hold(&options.cancel, Box::pin(imported_snapshot::prepare_copy(self, prepared, &params, time))).await?;
+        let outcome = self.dispatch(&copy, params, options).await;
+        self.force_read_only(true);
+        outcome
     }
 
     async fn dispatch(

@@ -46,6 +46,9 @@ impl Session {
                 handle.transaction.set_priority(new.priority.rank(self.open.attempts));
             }
         }
+        if let Some(imported) = self.open.imported_snapshot.as_mut().filter(|_| name == "transaction_read_only") {
+            imported.may_write &= !new.is_read_only;
+        }
         self.open.modes = Some(new);
         Ok(true)
     }

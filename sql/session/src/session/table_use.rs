@@ -65,6 +65,7 @@ impl Session {
             return Box::pin(self.use_past_tables(tables, row_modes)).await;
         }
 
+        check_imported_snapshot(self, tables)?;
         if self.open.cut_off.is_some() && tables.iter().any(|id| handle.catalog.table(*id).is_some()) {
             self.require_lease()?;
         }
@@ -111,6 +112,22 @@ impl Session {
         }
 
         self.check_historical_access(tables).await
+    }
+}
+
+/// Refuses tables that the transaction would read at another time than that of its imported snapshot.
+fn check_imported_snapshot(session: &Session, tables: &[u32]) -> Result<(), SqlError> {
+    let Some(handle) = session.open.handle.as_ref().filter(|_| session.open.imported_snapshot.is_some()) else {
+        return Ok(());
+    };
+
+    let is_new = |id: &u32| handle.ddl.as_ref().is_some_and(|ddl| ddl.created.contains(id));
+    match tables.iter().filter(|id| !is_new(id)).find_map(|id| handle.catalog().table(*id)) {
+        Some(table) => {
+            let what = format!("using \"{}\" after CREATE TABLE AS in an imported snapshot", table.name);
+            Err(SqlError::unsupported(what).hint("Read it before that statement, or in another transaction."))
+        }
+        None => Ok(()),
     }
 }
 

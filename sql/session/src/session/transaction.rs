@@ -29,7 +29,7 @@ use txn::{CommitOutcome, LeasedReads, Timestamp, Transaction, TxnOptions};
 
 use super::Session;
 use super::access::HistoricalAccess;
-use super::as_of::AsOf;
+use super::as_of::{AsOf, ImportedSnapshot};
 use super::cursor::Cursors;
 use super::outcome::Executed;
 use super::savepoint::Savepoint;
@@ -48,6 +48,8 @@ pub(crate) struct Open {
     pub began_read_only: bool,
     /// The past that it reads.
     pub as_of: Option<AsOf>,
+    /// Set by SET TRANSACTION SNAPSHOT.
+    pub(super) imported_snapshot: Option<ImportedSnapshot>,
     /// Statements completed in it.
     pub statements: u64,
     /// A procedure has begun it, and has not read or written in it yet.

@@ -77,7 +77,7 @@ impl Session {
             StatementKind::Empty => Ok(Outcome::Empty),
             StatementKind::Do { body } => sql_routine::run_do(self, body).await.and(done("DO")),
             StatementKind::Login => Box::pin(super::event_triggers::run_login(self)).await.and(Ok(Outcome::Empty)),
-            StatementKind::SetTransactionTime => done("SET"),
+            StatementKind::SetTransactionTime { .. } => done("SET"),
             StatementKind::Analyze { is_vacuum, is_analyze, tables, skips_locked } => {
                 Box::pin(self.analyze(tables, (*is_vacuum, *is_analyze), *skips_locked)).await
             }
