@@ -112,6 +112,9 @@ pub trait Host: Send + Sync {
     /// Ends the innermost scope.
     fn leave(&mut self);
 
+    /// The number of a database's replication slots that sessions are using.
+    fn active_slots(&mut self, database: u32) -> BoxFuture<'_, Result<usize, SqlError>>;
+
     /// Reports a notice.
     fn notice(&mut self, notice: SqlError);
 

@@ -96,7 +96,10 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
     let transaction = step.transaction.clone();
     let state = Log::open(&transaction).await?;
     let now = claim.held.database.now()?;
-    let is_taken = |slot: Stored| !slot.is_temporary || slot.holder_at(now).is_some();
+    let catalog = step.catalog().clone();
+    let is_taken = |slot: Stored| {
+        catalog.database_by_id(slot.database).is_some() && (!slot.is_temporary || slot.holder_at(now).is_some())
+    };
     if Stored::lock(&transaction, &new.name).await?.is_some_and(is_taken) {
         return Err(SqlError::new(code::DUPLICATE_OBJECT, format!("replication slot \"{}\" already exists", new.name)));
     }

@@ -182,6 +182,9 @@ pub(crate) async fn drop_database(
     }
 
     crate::subscriptions::refuse_if_subscribed(&ddl.catalog(), &database)?;
+    if !database.captures.is_empty() {
+        Box::pin(refuse_active_slots(ddl, &database)).await?;
+    }
     wait_until_unused(ddl, &database, force).await?;
     ddl.begin_ddl_of(CatalogPart::Database(database.id)).await?;
     // Dependencies do not cross databases.
@@ -198,6 +201,25 @@ pub(crate) async fn drop_database(
     }
 
     ddl.delete_descriptor(database.id).await.and(done("DROP DATABASE"))
+}
+
+/// As in PostgreSQL, even FORCE does not end a consumer. The database's other slots are removed after it is gone.
+async fn refuse_active_slots(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor) -> Result<(), SqlError> {
+    /// A client that has just disconnected needs a moment to release its slots.
+    const RELEASE_WAIT: Duration = Duration::from_secs(1);
+
+    if ddl.host.active_slots(database.id).await? == 0 {
+        return Ok(());
+    }
+    tokio::time::sleep(RELEASE_WAIT).await;
+
+    let detail = match ddl.host.active_slots(database.id).await? {
+        0 => return Ok(()),
+        1 => "There is 1 active slot.".to_owned(),
+        count => format!("There are {count} active slots."),
+    };
+    let message = format!("database \"{}\" is used by an active logical replication slot", database.name);
+    Err(SqlError::new(code::OBJECT_IN_USE, message).detail(detail))
 }
 
 /// Waits until no reachable node has another session in the database. `force` terminates them.

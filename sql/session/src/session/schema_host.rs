@@ -106,6 +106,13 @@ impl Host for SchemaHost<'_> {
         self.session.settings.leave(entered, &mut self.session.parameter_changes);
     }
 
+    fn active_slots(&mut self, database: u32) -> BoxFuture<'_, Result<usize, SqlError>> {
+        Box::pin(async move {
+            let slots = self.session.shared.slots.list().await?.slots;
+            Ok(slots.iter().filter(|slot| slot.database == database && slot.holder.is_some()).count())
+        })
+    }
+
     fn notice(&mut self, notice: SqlError) {
         self.session.detailed_notice(notice);
     }
