@@ -50,6 +50,7 @@ mod scans;
 mod scripts;
 mod sessions;
 mod silent;
+mod slot_functions;
 mod snapshot_moves;
 mod statement_help;
 mod statistics;
