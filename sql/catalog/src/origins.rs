@@ -85,7 +85,11 @@ impl Origins<'_> {
         if stored < lsn { self.set_progress(id, lsn).await } else { Ok(()) }
     }
 
-    async fn read<T: serde::de::DeserializeOwned + Default>(&self, key: Bytes, lock: LockStrength) -> Result<T, SqlError> {
+    async fn read<T: serde::de::DeserializeOwned + Default>(
+        &self,
+        key: Bytes,
+        lock: LockStrength,
+    ) -> Result<T, SqlError> {
         self.0.get(key, lock).await?.map_or_else(|| Ok(T::default()), |value| store::decode(&value))
     }
 }

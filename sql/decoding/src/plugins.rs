@@ -6,6 +6,7 @@ use sql_error::{SqlError, code};
 
 use crate::output::{Plugin, PluginOption};
 use crate::pgoutput::Pgoutput;
+use crate::wal2json::Wal2json;
 
 /// The tables whose changes a slot of this plugin needs.
 ///
@@ -14,6 +15,7 @@ use crate::pgoutput::Pgoutput;
 pub fn scope_of(plugin: &str) -> Result<CaptureScope, SqlError> {
     match plugin {
         "pgoutput" => Ok(CaptureScope::Published),
+        "wal2json" => Ok(CaptureScope::AllTables),
         _ => Err(unknown(plugin)),
     }
 }
@@ -25,6 +27,7 @@ pub fn scope_of(plugin: &str) -> Result<CaptureScope, SqlError> {
 pub fn open(plugin: &str, options: &[PluginOption], context: &Context) -> Result<Box<dyn Plugin>, SqlError> {
     match plugin {
         "pgoutput" => Ok(Box::new(Pgoutput::open(options, context)?)),
+        "wal2json" => Ok(Box::new(Wal2json::open(options)?)),
         _ => Err(unknown(plugin)),
     }
 }

@@ -295,7 +295,11 @@ async fn call_built_in<H: Host>(host: &mut H, function: SessionFunction, args: &
     host.call_built_in(function, args).await
 }
 
-async fn system_rows<H: Host>(host: &mut H, id: u32, version: sql_context::PostgresVersion) -> Result<KeptRows, SqlError> {
+async fn system_rows<H: Host>(
+    host: &mut H,
+    id: u32,
+    version: sql_context::PostgresVersion,
+) -> Result<KeptRows, SqlError> {
     let table = pg_catalog::table_by_oid(id).and_then(|table| table.in_version(version));
     host.system_rows(table.ok_or_else(|| SqlError::internal("a system table has no such layout"))?).await
 }
@@ -328,9 +332,11 @@ async fn run_body<H: Host>(
             values
         }
         Invocation::EventTrigger(_, event) => plpgsql::run_event_trigger(host, invoke, body, routine, &event).await,
-        Invocation::Settings | Invocation::CurrentPolicy(_) | Invocation::Session(..) | Invocation::SystemRows(..) | Invocation::Query(_) => {
-            Err(SqlError::internal("the invocation has no routine"))
-        }
+        Invocation::Settings
+        | Invocation::CurrentPolicy(_)
+        | Invocation::Session(..)
+        | Invocation::SystemRows(..)
+        | Invocation::Query(_) => Err(SqlError::internal("the invocation has no routine")),
     };
 
     let has_changed_settings = host.state().settings_version != settings_version;

@@ -142,8 +142,7 @@ fn summarize_table(table: &mut TableDescriptor, mut types: BTreeSet<u32>, catalo
     let checks = table.checks.iter().map(|check| &check.expression);
     let names_routines = defaults.chain(checks).chain(domain_defaults).any(|expression| match expression.resolved() {
         Some(tree) => {
-            calls_routine(tree)
-                || SessionFunction::names().chain(["set_config"]).any(|name| tree.calls_built_in(name))
+            calls_routine(tree) || SessionFunction::names().chain(["set_config"]).any(|name| tree.calls_built_in(name))
         }
         None => table.names_routines,
     });

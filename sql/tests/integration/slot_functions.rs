@@ -5,7 +5,8 @@ use sql::types::Datum;
 
 use crate::support::{in_runtime, run, session, two_nodes};
 
-const OPTIONS: &str = "'format-version', '2', 'include-transaction', 'off', 'include-types', 'off', 'include-schemas', 'off'";
+const OPTIONS: &str =
+    "'format-version', '2', 'include-transaction', 'off', 'include-types', 'off', 'include-schemas', 'off'";
 
 async fn run_all(session: &mut Session, statements: &[&str]) {
     for statement in statements {

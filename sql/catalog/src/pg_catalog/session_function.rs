@@ -148,9 +148,7 @@ impl SessionFunction {
     pub fn overloads(name: &str, count: usize, spreads: bool) -> impl Iterator<Item = (Vec<PgType>, Self)> {
         SIGNATURES.iter().filter(move |(own, ..)| *own == name).filter_map(move |&(_, declared, _, function)| {
             let types = match declared {
-                [fixed @ .., TextArray] if !spreads => {
-                    [fixed, &vec![Text; count.saturating_sub(fixed.len())]].concat()
-                }
+                [fixed @ .., TextArray] if !spreads => [fixed, &vec![Text; count.saturating_sub(fixed.len())]].concat(),
                 [.., TextArray] => declared.to_vec(),
                 _ if spreads => return None,
                 _ => declared.to_vec(),

@@ -8,13 +8,21 @@ use sql_types::Datum;
 use super::{Session, large_objects, origins, slots};
 
 /// The values of a call, each as a row of one column.
-pub(super) async fn call(session: &mut Session, function: SessionFunction, args: &[Datum]) -> Result<KeptRows, SqlError> {
+pub(super) async fn call(
+    session: &mut Session,
+    function: SessionFunction,
+    args: &[Datum],
+) -> Result<KeptRows, SqlError> {
     session.handle().await?.transaction.require_sequential()?;
 
     let mut rows = KeptRows::new(&session.memory);
     match function {
-        SessionFunction::LargeObject(function) => rows.push(vec![large_objects::call(session, function, args).await?])?,
-        SessionFunction::Origin(function) => rows.push(vec![Box::pin(origins::call(session, function, args)).await?])?,
+        SessionFunction::LargeObject(function) => {
+            rows.push(vec![large_objects::call(session, function, args).await?])?
+        }
+        SessionFunction::Origin(function) => {
+            rows.push(vec![Box::pin(origins::call(session, function, args)).await?])?
+        }
         SessionFunction::Slot(function) => Box::pin(slots::call(session, function, args, &mut rows)).await?,
     }
     Ok(rows)

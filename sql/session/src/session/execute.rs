@@ -105,7 +105,9 @@ impl Session {
         time: Arc<sqlparser::ast::Expr>,
     ) -> Result<Outcome, SqlError> {
         let mut deadline = self.deadline(options);
-        let copy = deadline.hold(&options.cancel, Box::pin(imported_snapshot::prepare_copy(self, prepared, &params, time))).await?;
+        let copy = deadline
+            .hold(&options.cancel, Box::pin(imported_snapshot::prepare_copy(self, prepared, &params, time)))
+            .await?;
         let outcome = self.dispatch(&copy, params, options).await;
         self.force_read_only(true);
         outcome

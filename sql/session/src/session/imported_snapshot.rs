@@ -39,7 +39,9 @@ pub(super) async fn prepare_copy(
 ) -> Result<Arc<Prepared>, SqlError> {
     if session.open.as_of.is_some() {
         if !(session.open.savepoints.is_empty() && session.open.cursors.is_empty() && session.open.locked.is_empty()) {
-            return Err(SqlError::unsupported("CREATE TABLE AS in an imported snapshot after a savepoint, a cursor or LOCK"));
+            return Err(SqlError::unsupported(
+                "CREATE TABLE AS in an imported snapshot after a savepoint, a cursor or LOCK",
+            ));
         }
         let handle = session.open.handle.take();
         session.discard(handle).await;

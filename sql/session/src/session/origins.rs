@@ -85,14 +85,22 @@ pub(super) async fn call(session: &mut Session, function: OriginFunction, args: 
     Ok(value)
 }
 
-async fn run(session: &mut Session, origins: Origins<'_>, function: OriginFunction, args: &[Datum]) -> Result<Datum, SqlError> {
+async fn run(
+    session: &mut Session,
+    origins: Origins<'_>,
+    function: OriginFunction,
+    args: &[Datum],
+) -> Result<Datum, SqlError> {
     let name = args.first().and_then(Datum::as_str).unwrap_or_default();
     let not_set_up = || prerequisite("no replication origin is configured");
 
     match function {
         OriginFunction::Create => {
             if name.starts_with("pg_") || ["any", "none"].iter().any(|word| name.eq_ignore_ascii_case(word)) {
-                return Err(SqlError::new(code::RESERVED_NAME, format!("replication origin name \"{name}\" is reserved")));
+                return Err(SqlError::new(
+                    code::RESERVED_NAME,
+                    format!("replication origin name \"{name}\" is reserved"),
+                ));
             }
             return Ok(Datum::Oid(origins.create(name).await?.into()));
         }
@@ -105,7 +113,9 @@ async fn run(session: &mut Session, origins: Origins<'_>, function: OriginFuncti
         }
 
         OriginFunction::Drop => origins.remove(unused(session, &origins, name).await?).await?,
-        OriginFunction::Advance => origins.set_progress(unused(session, &origins, name).await?, lsn_argument(&args[1])).await?,
+        OriginFunction::Advance => {
+            origins.set_progress(unused(session, &origins, name).await?, lsn_argument(&args[1])).await?
+        }
         OriginFunction::SessionSetup => {
             let id = existing(&origins, name).await?;
             if session.origin.is_some() {
@@ -120,7 +130,9 @@ async fn run(session: &mut Session, origins: Origins<'_>, function: OriginFuncti
             session.irreversible_calls += 1;
             origin.lock.release().await?;
         }
-        OriginFunction::TransactionSetup => session.origin.as_mut().ok_or_else(not_set_up)?.lsn = lsn_argument(&args[0]),
+        OriginFunction::TransactionSetup => {
+            session.origin.as_mut().ok_or_else(not_set_up)?.lsn = lsn_argument(&args[0])
+        }
         OriginFunction::TransactionReset => session.origin.iter_mut().for_each(|origin| origin.lsn = 0),
     }
     Ok(Datum::from(""))
@@ -150,7 +162,9 @@ pub(super) async fn before_commit(session: &mut Session) -> Result<(), SqlError>
 /// A prepared transaction would keep the progress locked against the session's next one.
 pub(super) fn check_preparable(session: &Session) -> Result<(), SqlError> {
     match &session.origin {
-        Some(origin) if origin.lsn > 0 => Err(SqlError::unsupported("PREPARE TRANSACTION after pg_replication_origin_xact_setup")),
+        Some(origin) if origin.lsn > 0 => {
+            Err(SqlError::unsupported("PREPARE TRANSACTION after pg_replication_origin_xact_setup"))
+        }
         _ => Ok(()),
     }
 }

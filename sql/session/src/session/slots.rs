@@ -37,7 +37,8 @@ pub(super) async fn call(
         let message = "must be superuser or replication role to use replication slots";
         return Err(SqlError::new(code::INSUFFICIENT_PRIVILEGE, message));
     }
-    let name = args[0].as_str().ok_or_else(|| SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "slot name must not be null"))?;
+    let name =
+        args[0].as_str().ok_or_else(|| SqlError::new(code::NULL_VALUE_NOT_ALLOWED, "slot name must not be null"))?;
     let fields = SessionFunction::Slot(function).result().fields.unwrap_or_default();
 
     let lsn = match function {
@@ -105,7 +106,9 @@ async fn advance(session: &mut Session, claim: &Claim, target: Lsn) -> Result<Ls
 pub(super) async fn pg_replication_slots(session: &mut Session, table: &SystemTable) -> Result<Vec<Row>, SqlError> {
     let status = session.shared.slots.list().await?;
     if let Some(blocker) = status.blocker.as_ref().filter(|_| !status.slots.is_empty()) {
-        session.warning(SqlError::new(code::WARNING, "replication slots are not advancing").detail(format!("Cause: {blocker}.")));
+        session.warning(
+            SqlError::new(code::WARNING, "replication slots are not advancing").detail(format!("Cause: {blocker}.")),
+        );
     }
 
     let columns = [

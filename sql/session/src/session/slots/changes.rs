@@ -41,8 +41,11 @@ impl Request {
             words => words,
         };
         let refuse = |message: &str| SqlError::new(code::FEATURE_NOT_SUPPORTED, message);
-        let words: Vec<&str> =
-            words.iter().map(Datum::as_str).collect::<Option<_>>().ok_or_else(|| refuse("array must not contain nulls"))?;
+        let words: Vec<&str> = words
+            .iter()
+            .map(Datum::as_str)
+            .collect::<Option<_>>()
+            .ok_or_else(|| refuse("array must not contain nulls"))?;
         let (pairs, []) = words.as_chunks::<2>() else { return Err(refuse("array must have even number of elements")) };
 
         let options = pairs.iter().map(|[name, value]| ((*name).to_owned(), Some((*value).to_owned()))).collect();
@@ -95,7 +98,9 @@ impl Request {
         }
 
         let consumed = if is_full { consumed } else { consumed.max(limit) };
-        if matches!(self.function, SlotFunction::GetChanges | SlotFunction::GetBinaryChanges) && consumed > slot.confirmed {
+        if matches!(self.function, SlotFunction::GetChanges | SlotFunction::GetBinaryChanges)
+            && consumed > slot.confirmed
+        {
             session.irreversible_calls += 1;
             claim.confirm(consumed).await?;
         }
