@@ -64,6 +64,13 @@ impl Server {
         Ok(server)
     }
 
+    /// Restarts the primary with `wal_level = logical`.
+    pub fn enable_logical_decoding(&self) -> Result<()> {
+        let primary = &self.directories[0];
+        append(&primary.join("postgresql.conf"), "wal_level = logical\n")?;
+        self.run("pg_ctl", &["-D", &text(primary), "-w", "restart", "-l", &text(&primary.join("log"))])
+    }
+
     fn start_one(&mut self, data: &Path, port: u16, more: &str) -> Result<()> {
         append(
             &data.join("postgresql.conf"),

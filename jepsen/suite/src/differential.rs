@@ -57,6 +57,9 @@ pub struct DifferentialArguments {
     /// Run the programs of jepsen/role-programs, and check that no function runs with more rights than on PostgreSQL.
     #[arg(long, conflicts_with_all = ["only", "regional"])]
     roles: bool,
+    /// Publish all tables of the programs, and also compare each step's pgoutput messages.
+    #[arg(long, conflicts_with_all = ["only", "regional", "roles"])]
+    changes: bool,
     /// The version of PostgreSQL, which Meridian then reports. With 18, only programs run, and they also use newer SQL.
     #[arg(long, value_enum, default_value = "15", conflicts_with_all = ["only", "regional"])]
     postgresql_version: Version,
@@ -96,7 +99,8 @@ impl DifferentialArguments {
 
     /// The only kind of test to generate, if the flags select one.
     fn only(&self) -> Option<Kind> {
-        if self.roles || self.postgresql_version == Version::Postgres18 { Some(Kind::Programs) } else { self.only }
+        let has_only_programs = self.roles || self.changes || self.postgresql_version == Version::Postgres18;
+        if has_only_programs { Some(Kind::Programs) } else { self.only }
     }
 }
 
@@ -161,6 +165,9 @@ pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     };
     on_own_cluster("differential", Cluster::start, async |cluster| {
         let postgres = Server::start(&bin, &cluster.config().directory.join("random"), 0).await?;
+        if arguments.changes {
+            postgres.enable_logical_decoding()?;
+        }
         compare(arguments, first, &gateways(cluster), postgres.port()).await
     })
     .await
@@ -203,6 +210,9 @@ async fn compare_seeds(
     programs.tables_every = arguments.tables_every;
     if arguments.roles {
         programs.compare_roles();
+    }
+    if arguments.changes {
+        programs.compare_changes();
     }
     if let Some(path) = &arguments.script {
         let script = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -63,8 +63,10 @@ struct Divergence {
 
 impl TestBed {
     pub async fn new(gateways: &[u16], postgres_port: u16, queries: &Path, max_tables: Option<usize>) -> Result<Self> {
-        let meridian = Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: SETTINGS.to_vec() };
-        let postgres = Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: Vec::new() };
+        let meridian =
+            Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: SETTINGS.to_vec(), changes: None };
+        let postgres =
+            Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: Vec::new(), changes: None };
         let mut initial_roles = Vec::new();
         for server in [&meridian, &postgres] {
             initial_roles.extend(column(&connect(server, "postgres").await?, ROLES).await?);

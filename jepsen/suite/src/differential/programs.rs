@@ -7,6 +7,7 @@
 //! The grammar decides which SQL is generated. It must produce only steps with a specified result, and that must stay
 //! true when the shrinker removes or simplifies steps.
 
+mod changes;
 mod database;
 mod generate;
 mod grammar;
@@ -85,8 +86,18 @@ impl Programs {
         Ok(Self {
             grammar: load_grammar(grammar)?,
             version: Version::Postgres15,
-            meridian: Server { dialect: Dialect::Meridian, ports: gateways.to_vec(), settings: Vec::new() },
-            postgres: Server { dialect: Dialect::Postgres, ports: vec![postgres_port], settings: Vec::new() },
+            meridian: Server {
+                dialect: Dialect::Meridian,
+                ports: gateways.to_vec(),
+                settings: Vec::new(),
+                changes: None,
+            },
+            postgres: Server {
+                dialect: Dialect::Postgres,
+                ports: vec![postgres_port],
+                settings: Vec::new(),
+                changes: None,
+            },
             max_replays,
             tables_every: 1,
             totals: Totals::default(),
@@ -105,6 +116,15 @@ impl Programs {
     /// Adds defaults for Meridian's sessions, each as `name = value`.
     pub(super) fn add_defaults(&mut self, settings: &[&'static str]) {
         self.meridian.settings.extend(settings);
+    }
+
+    /// Also compares the changes that each step publishes.
+    pub(super) fn compare_changes(&mut self) {
+        self.set_change_order(RowOrder::Specified);
+    }
+
+    fn set_change_order(&mut self, order: RowOrder) {
+        (self.meridian.changes, self.postgres.changes) = (Some(order), Some(order));
     }
 
     /// Compares who runs each function, instead of rows.
@@ -132,6 +152,10 @@ impl Programs {
     async fn compare_steps(&mut self, name: &str, mut steps: Vec<Step>, order: RowOrder) -> Result<Option<String>> {
         if let Some(coverage) = &mut self.role_coverage {
             return roles::compare([&self.meridian, &self.postgres], name, steps, self.max_replays, coverage).await;
+        }
+
+        if self.meridian.changes.is_some() {
+            self.set_change_order(order);
         }
 
         let mut found = self.first_difference(&mut steps, order).await?;

@@ -11,7 +11,8 @@ use jepsen_harness::cluster::connect;
 use tokio::time::timeout;
 use tokio_postgres::Client;
 
-use super::outcome::{Answer, Failure, Outcome};
+use super::changes::Changes;
+use super::outcome::{Answer, Failure, Outcome, RowOrder};
 use super::session::Session;
 use super::step::Step;
 use super::turn::{self, Dialect, Turn, Waiting};
@@ -31,6 +32,8 @@ pub(crate) struct Server {
     pub ports: Vec<u16>,
     /// Each as `name = value`. They become the database's defaults, so that they survive `RESET ALL`.
     pub settings: Vec<&'static str>,
+    /// Set if all tables are published, and the changes of each step are among its results.
+    pub changes: Option<RowOrder>,
 }
 
 pub(crate) struct Database {
@@ -38,6 +41,7 @@ pub(crate) struct Database {
     admin: Client,
     /// Never empty. Further sessions connect at their first turn.
     sessions: Vec<Session>,
+    changes: Option<Changes>,
 }
 
 impl Server {
@@ -75,10 +79,15 @@ impl Server {
             if self.dialect == Dialect::Postgres {
                 first.query(include_str!("orphans.sql")).await??;
             }
+            let changes = match self.changes {
+                Some(_) => Some(Changes::start(&mut first, self.ports[self.ports.len() - 1], DATABASE).await?),
+                None => None,
+            };
             first.answers.clear();
-            anyhow::Ok(first)
+            anyhow::Ok((first, changes))
         };
-        Ok(Database { server: self.clone(), admin, sessions: vec![bounded(open).await?] })
+        let (first, changes) = bounded(open).await?;
+        Ok(Database { server: self.clone(), admin, sessions: vec![first], changes })
     }
 }
 
@@ -145,6 +154,11 @@ impl Database {
             session.finish().await?;
             let labels = (1..).map(|statement| format!("session {number}, statement {statement}"));
             results.extend(labels.zip(session.answers.drain(..)));
+        }
+        if let Some((changes, order)) = self.changes.as_ref().zip(self.server.changes) {
+            // Concurrent transactions are sent in the order of their timestamps, not of their COMMIT statements.
+            let order = if turn::split(&text).len() > 1 { RowOrder::Unspecified } else { order };
+            results.push(("changes".to_owned(), changes.take(order).await?));
         }
         Ok(results)
     }
