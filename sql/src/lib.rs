@@ -58,6 +58,7 @@ pub const MUTANTS: &[&[&str]] = &[
     sql_slots::mutation::NAMES,
     sql_restore::mutation::NAMES,
     sql_backup::mutation::NAMES,
+    sql_changefeed::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_schedule::mutation::NAMES,
     sql_subscribe::mutation::NAMES,

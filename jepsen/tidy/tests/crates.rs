@@ -144,6 +144,10 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-backup",
         ],
     ),
+    (
+        "sql-changefeed",
+        &["txn", "sql-jobs", "sql-catalog", "sql-changes", "sql-execute", "sql-slots", "sql-destination", "sql-backup"],
+    ),
     ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
     (
         "sql-session",
@@ -157,6 +161,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-coordination",
             "sql-storage",
             "sql-schedule",
+            "sql-changefeed",
             "sql-destination",
             "sql-stats",
             "sql-backup",
@@ -184,6 +189,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-subscribe",
             "sql-peers",
             "sql-schedule",
+            "sql-changefeed",
             "sql-destination",
             "sql-schema",
             "sql-backup",

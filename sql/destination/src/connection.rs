@@ -15,7 +15,7 @@ use sql_error::{SqlError, code};
 use txn::{LockStrength, ScanRequest, Transaction};
 
 use crate::location::{Location, Place};
-use crate::postgres_url;
+use crate::{postgres_url, webhook};
 
 const RECORDS: &[u8] = b"\x03q\x7fx";
 const RECORDS_END: &[u8] = b"\x03q\x7fy";
@@ -51,9 +51,14 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Whether it leads to files, rather than to a PostgreSQL server.
+    /// Whether it leads to files, rather than to a PostgreSQL server or a webhook.
     pub fn is_storage(&self) -> bool {
-        !postgres_url::has_scheme(&self.url)
+        !postgres_url::has_scheme(&self.url) && !self.is_webhook()
+    }
+
+    /// Whether it leads to a webhook.
+    pub fn is_webhook(&self) -> bool {
+        webhook::has_scheme(&self.url)
     }
 
     /// Where it leads: its URL without credentials and options.
@@ -61,6 +66,9 @@ impl Connection {
     /// # Errors
     /// 22023 for an invalid URL.
     pub fn address(&self) -> Result<String, SqlError> {
+        if self.is_webhook() {
+            return Ok(webhook::Endpoint::parse(&self.url)?.address());
+        }
         if !self.is_storage() {
             return postgres_url::address(&self.url);
         }

@@ -1,4 +1,5 @@
-//! Stores the files of backups in a node's directory or in S3, and encrypts them.
+//! Stores the files of backups in a node's directory or in S3, and encrypts them. Changefeeds use the same stores,
+//! or a [`Webhook`].
 //!
 //! ```text
 //!   Resolver::open(url) ─────▶ Destination ─┬─ s3://bucket/… ──────────────▶ S3
@@ -24,6 +25,7 @@ mod request;
 mod resolver;
 mod retry;
 mod s3;
+mod webhook;
 
 pub use connection::Connection;
 pub use destination::{Destination, Listing};
@@ -34,6 +36,7 @@ pub use memory::MemoryStore;
 pub use privilege::Usage;
 pub use resolver::{Resolver, connection_name};
 pub use retry::Patience;
+pub use webhook::Webhook;
 
 #[cfg(test)]
 mod formats;

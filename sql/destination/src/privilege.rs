@@ -12,6 +12,8 @@ pub enum Usage {
     Read,
     /// Takes or deletes backups.
     Write,
+    /// Writes the files of a changefeed.
+    Changefeed,
 }
 
 /// Checks that a role may use a URL that names no connection.
@@ -19,14 +21,19 @@ pub enum Usage {
 /// # Errors
 /// 42501; 22023 for an invalid URL.
 pub(crate) fn authorize(roles: &EnabledRoles, url: &str, usage: Usage) -> Result<(), SqlError> {
+    // Like AWS_ENDPOINT, it uses the node's access to the network.
+    if usage == Usage::Changefeed && crate::webhook::has_scheme(url) {
+        let hint = "A superuser can create an external connection for it, and grant USAGE on that.";
+        return roles.require_superuser("send changes to a webhook's URL").map_err(|error| error.hint(hint));
+    }
+
     let (role, name, verb) = match usage {
-        Usage::Read => (READ_SERVER_FILES_OID, "pg_read_server_files", "read"),
-        Usage::Write => (WRITE_SERVER_FILES_OID, "pg_write_server_files", "write"),
+        Usage::Read => (READ_SERVER_FILES_OID, "pg_read_server_files", "read backups"),
+        Usage::Write => (WRITE_SERVER_FILES_OID, "pg_write_server_files", "write backups"),
+        Usage::Changefeed => (WRITE_SERVER_FILES_OID, "pg_write_server_files", "send changes to files"),
     };
     if !roles.has(role) {
-        return Err(SqlError::denied(format!(
-            "must be superuser or have privileges of the {name} role to {verb} backups"
-        )));
+        return Err(SqlError::denied(format!("must be superuser or have privileges of the {name} role to {verb}")));
     }
 
     // These use the node's own identity, or its access to the network.

@@ -4,6 +4,7 @@
 //! apply at once on every node.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use object_store::path::Path;
@@ -17,6 +18,7 @@ use crate::destinations::Destinations;
 use crate::privilege::{Usage, authorize};
 use crate::request::{FileRequest, FileResponse};
 use crate::retry::Failure;
+use crate::webhook::{self, Webhook};
 
 const SCHEME: &str = "external://";
 
@@ -101,6 +103,35 @@ impl Resolver {
         let prefix = Path::from_url_path(path).map_err(|_| invalid_path())?;
         let named = NamedStore { resolver: self.clone(), name: name.to_owned(), address: OnceLock::new() };
         Ok(Destination { storage: Storage::Connection(Arc::new(named)), origin: origin.to_owned(), prefix })
+    }
+
+    /// Whether a URL, or the connection that it names, leads to a webhook.
+    ///
+    /// # Errors
+    /// 42704 for an unknown connection.
+    pub async fn is_webhook(&self, url: &str) -> Result<bool, SqlError> {
+        match connection_name(url) {
+            Some(name) => Ok(self.connection(name).await?.is_webhook()),
+            None => Ok(webhook::has_scheme(url)),
+        }
+    }
+
+    /// Opens a webhook without contacting it. REQUIRES: [`Resolver::authorize`] has accepted the URL.
+    ///
+    /// # Errors
+    /// 22023 for an invalid URL or header; 42704 for an unknown connection.
+    pub async fn open_webhook(
+        &self,
+        url: &str,
+        auth_header: Option<&str>,
+        timeout: Duration,
+    ) -> Result<Webhook, SqlError> {
+        let Some(name) = connection_name(url) else { return Webhook::new(url, auth_header, timeout) };
+        if url.len() > SCHEME.len() + name.len() {
+            let message = "the external:// URL of a webhook takes no path and no parameters";
+            return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
+        }
+        Webhook::new(&self.connection(name).await?.url, auth_header, timeout)
     }
 
     async fn read<T, F>(&self, body: impl Fn(Arc<Transaction>) -> F) -> Result<T, SqlError>

@@ -167,10 +167,18 @@ impl Jobs {
     /// # Errors
     /// 42704 if the job does not exist.
     pub async fn finished(&self, id: JobId) -> Result<JobRecord, SqlError> {
+        self.finished_or(id, |_| false).await
+    }
+
+    /// Like [`Jobs::finished`], but also returns a record that meets a condition.
+    ///
+    /// # Errors
+    /// 42704 if the job does not exist.
+    pub async fn finished_or(&self, id: JobId, is_reached: impl Fn(&JobRecord) -> bool) -> Result<JobRecord, SqlError> {
         loop {
             let changed = self.worker.changed.notified();
             match self.get(id).await {
-                Ok(record) if record.status.is_finished() => return Ok(record),
+                Ok(record) if record.status.is_finished() || is_reached(&record) => return Ok(record),
                 Err(error) if !is_transient(&error) => return Err(error),
                 _ => {}
             }

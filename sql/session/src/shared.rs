@@ -228,6 +228,7 @@ impl Shared {
         if let Some(task) = sql_schema::add_template1(&shared.schema_node()) {
             shared.tasks.spawn("add template1", task);
         }
+        sql_changefeed::register(&shared.backups, &shared.slots, detached.clone());
         sql_restore::register(&shared.backups, detached.clone(), shared.sessions.clone());
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups, sql_restore::plan_trials);

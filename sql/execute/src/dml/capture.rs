@@ -183,6 +183,23 @@ pub(super) async fn record<'r>(
     }
 }
 
+/// A table's description and the tuples of some of its rows, as a change record would have them. It writes nothing.
+///
+/// # Errors
+/// XX000 unless a slot needs the table.
+pub fn as_recorded(
+    running: &Running,
+    table: &Arc<Table>,
+    rows: &[Vec<Datum>],
+) -> Result<(RecordedTable, Vec<Bytes>), SqlError> {
+    let unrecorded = || SqlError::internal(format!("the changes of \"{}\" are not recorded", table.name));
+    let recording = Recording::of(running, table)?.ok_or_else(unrecorded)?;
+
+    let (session, mut text) = (canonical_view(running, recording.prints_names), String::new());
+    let tuples = rows.iter().map(|row| recording.tuple(row, false, &session.types, &mut text));
+    Ok((recording.description.clone(), tuples.collect::<Result<_, _>>()?))
+}
+
 /// Records that the tables with these OIDs were truncated together.
 ///
 /// # Errors

@@ -398,6 +398,10 @@ fn plan(
             syntax.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
             None
         }
+        StatementKind::Changefeed(sql_parser::ChangefeedStatement::Create(syntax)) => {
+            syntax.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
+            None
+        }
         StatementKind::Backup(backup) => {
             backup.texts().try_for_each(|text| super::utility::backup::bind_text(binder, text).map(drop))?;
             backup.as_of.iter().try_for_each(|time| super::as_of::bind(time, binder).map(drop))?;

@@ -2,6 +2,7 @@
 
 pub(super) mod backup;
 mod bottlenecks;
+mod changefeeds;
 mod cluster;
 mod connections;
 mod create_as;
@@ -41,6 +42,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
         StatementKind::Backup(about_backups) => Some(backup::columns(about_backups)),
+        StatementKind::Changefeed(syntax) => Some(changefeeds::columns(syntax)),
         StatementKind::Explain(explain) => explain::options(explain).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
         StatementKind::Jobs(about_jobs) => jobs::columns(about_jobs.action),
@@ -90,6 +92,7 @@ impl Session {
             | StatementKind::CreateSchema { .. }
             | StatementKind::Object(_) => self.run_ddl(statement, types, params).await,
             StatementKind::Backup(about_backups) => Box::pin(backup::run(self, statement, about_backups, params)).await,
+            StatementKind::Changefeed(syntax) => Box::pin(changefeeds::run(self, statement, syntax, params)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,
             StatementKind::Schedule(syntax) => Box::pin(schedules::run(self, statement, syntax, params)).await,

@@ -15,7 +15,7 @@ use sql_context::{CancelToken, Column, Deadline};
 use sql_destination::Patience;
 use sql_error::{SqlError, code};
 use sql_execute::RowStream;
-use sql_jobs::JobId;
+use sql_jobs::{JobId, JobRecord};
 use sql_parser::{BackupAction, BackupOption, BackupStatement, BackupTargets, Statement, Subdirectory};
 use sql_types::{Datum, PgType};
 use sqlparser::ast;
@@ -36,7 +36,15 @@ pub(super) struct Arguments {
 pub(crate) struct CreatedJob {
     id: JobId,
     tag: &'static str,
-    is_detached: bool,
+    awaited: Awaited,
+}
+
+/// How far a statement waits for its job.
+#[derive(Clone, Copy, PartialEq)]
+enum Awaited {
+    Nothing,
+    FirstCheckpoint,
+    End,
 }
 
 pub(super) fn columns(statement: &BackupStatement) -> Arc<[Column]> {
@@ -178,7 +186,14 @@ pub(super) fn take_detached(session: &Session, options: &mut Options, verb: &str
 
 /// The outcome of a statement whose transaction has created a job. See [`CreatedJob::finish`].
 pub(super) fn job_created(session: &mut Session, id: JobId, tag: &'static str, is_detached: bool) -> Outcome {
-    session.created_job = is_alone(session).then_some(CreatedJob { id, tag, is_detached });
+    let awaited = if is_detached { Awaited::Nothing } else { Awaited::End };
+    session.created_job = is_alone(session).then_some(CreatedJob { id, tag, awaited });
+    job_row(vec![Datum::Int8(id.0.cast_signed())], tag, true)
+}
+
+/// The same for a job without an end, whose statement waits for its first checkpoint. REQUIRES: [`is_alone`].
+pub(super) fn job_starting(session: &mut Session, id: JobId, tag: &'static str) -> Outcome {
+    session.created_job = Some(CreatedJob { id, tag, awaited: Awaited::FirstCheckpoint });
     job_row(vec![Datum::Int8(id.0.cast_signed())], tag, true)
 }
 
@@ -190,13 +205,15 @@ impl CreatedJob {
         cancel: &CancelToken,
         mut deadline: Deadline,
     ) -> Result<Outcome, SqlError> {
-        let CreatedJob { id, tag, is_detached } = self;
+        let CreatedJob { id, tag, awaited } = self;
         let mut row = vec![Datum::Int8(id.0.cast_signed())];
         let jobs = session.shared.jobs.clone();
         jobs.start(id);
 
-        if !is_detached {
-            let record = deadline.hold(cancel, Box::pin(jobs.finished(id))).await.map_err(|error| {
+        if awaited != Awaited::Nothing {
+            let is_reached =
+                |record: &JobRecord| awaited == Awaited::FirstCheckpoint && !record.progress.state.is_null();
+            let record = deadline.hold(cancel, Box::pin(jobs.finished_or(id, is_reached))).await.map_err(|error| {
                 jobs.cancel_in_background(id);
                 error.hint(format!("Job {id} may still complete. See SHOW JOBS."))
             })?;
@@ -205,14 +222,16 @@ impl CreatedJob {
                 session.warning(SqlError::new(code::WARNING, warning));
             }
 
-            let rows = Datum::Int8(record.progress.done.cast_signed());
-            row.extend([Datum::Text(record.status.name().into()), Datum::Float8(1.0), rows]);
+            if awaited == Awaited::End {
+                let rows = Datum::Int8(record.progress.done.cast_signed());
+                row.extend([Datum::Text(record.status.name().into()), Datum::Float8(1.0), rows]);
+            }
         }
-        Ok(job_row(row, tag, is_detached))
+        Ok(job_row(row, tag, awaited != Awaited::End))
     }
 }
 
-fn is_alone(session: &Session) -> bool {
+pub(super) fn is_alone(session: &Session) -> bool {
     session.schema_jobs.is_some() && !session.calls.is_within()
 }
 

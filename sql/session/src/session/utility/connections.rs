@@ -111,7 +111,8 @@ async fn remove(node: &Node, transaction: &Transaction, connection: &Connection)
 /// A job that starts between this check and the commit fails at its next request.
 async fn refuse_if_used_by_job(node: &Node, name: &str, verb: &str) -> Result<(), SqlError> {
     for payload in sql_jobs::payloads(&node.database).await? {
-        if payload["access"]["collection"].as_str().and_then(connection_name) == Some(name) {
+        let url = payload["access"]["collection"].as_str().or(payload["sink"].as_str());
+        if url.and_then(connection_name) == Some(name) {
             let message = format!("cannot {verb} external connection \"{name}\": an unfinished job uses it");
             return Err(SqlError::new(code::OBJECT_IN_USE, message).hint("Wait for it or cancel it. See SHOW JOBS."));
         }
@@ -159,6 +160,12 @@ fn row(connection: &Connection, catalog: &Catalog) -> Result<Row, SqlError> {
     }));
     grantees.sort_unstable();
 
-    let kind = if connection.is_storage() { "STORAGE" } else { "FOREIGNDATA" };
+    let kind = if connection.is_storage() {
+        "STORAGE"
+    } else if connection.is_webhook() {
+        "WEBHOOK"
+    } else {
+        "FOREIGNDATA"
+    };
     Ok([connection.name.clone(), connection.address()?, kind.to_owned(), grantees.join(", ")].map(Datum::Text).into())
 }

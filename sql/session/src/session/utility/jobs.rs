@@ -96,7 +96,7 @@ async fn select_ids(session: &mut Session, query: &Statement, params: &Arc<[Datu
     Ok(Vec::from_iter(ids))
 }
 
-async fn recent(jobs: &Jobs) -> Result<Vec<JobRecord>, SqlError> {
+pub(super) async fn recent(jobs: &Jobs) -> Result<Vec<JobRecord>, SqlError> {
     let since_ns = jobs.database().now()?.minus(SHOWN_HISTORY).wall_ns;
     let mut records = sql_jobs::list(jobs.database(), true).await?;
     records.retain(|record| !record.status.is_finished() || record.modified_ns >= since_ns);
