@@ -262,3 +262,91 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="MeridianTimeZoneRulesDiffer",alertstate="firing"})
         eval_time: 1h
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_replication_slot_limit_bytes{instance="good"}', values: 1000+0x60}
+      - {series: 'meridian_replication_slot_limit_bytes{instance="bad"}', values: 1000+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="good",slot="a"}', values: 400+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="bad",slot="a"}', values: 400+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="bad",slot="b"}', values: 600+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSlotNearLimit",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_replication_slot_active{instance="good",slot="a"}', values: 1+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="good",slot="a"}', values: 9000000+0x60}
+      - {series: 'meridian_replication_slot_active{instance="good",slot="b"}', values: 0+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="good",slot="b"}', values: 100+0x60}
+      - {series: 'meridian_replication_slot_active{instance="bad",slot="a"}', values: 0+0x60}
+      - {series: 'meridian_replication_slot_retained_bytes{instance="bad",slot="a"}', values: 9000000+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSlotInactive",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_replication_slot_lost{instance="good"}', values: 0+0x60}
+      - {series: 'meridian_replication_slot_lost{instance="bad"}', values: 1+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSlotLost",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_replication_sequencer_blocked{instance="good"}', values: 0+0x60}
+      - {series: 'meridian_replication_sequencer_blocked{instance="bad"}', values: 1+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSequencerBlocked",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_replication_sequencer_lag_seconds{instance="good"}', values: 1+0x60}
+      - {series: 'meridian_replication_sequencer_lag_seconds{instance="bad"}', values: 90+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSequencerLagging",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_subscription_failing{instance="good"}', values: 0+0x60}
+      - {series: 'meridian_subscription_failing{instance="bad"}', values: 1+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSubscriptionFailing",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_subscription_lag_seconds{instance="good"}', values: 5+0x60}
+      - {series: 'meridian_subscription_lag_seconds{instance="bad"}', values: 400+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianSubscriptionLagging",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_changefeed_failing{instance="good"}', values: 0+0x60}
+      - {series: 'meridian_changefeed_failing{instance="bad"}', values: 1+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianChangefeedFailing",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_changefeed_lag_seconds{instance="good"}', values: 5+0x60}
+      - {series: 'meridian_changefeed_lag_seconds{instance="bad"}', values: 400+0x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MeridianChangefeedLagging",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]

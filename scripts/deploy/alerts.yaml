@@ -205,6 +205,78 @@ groups:
           summary: "{{ $labels.instance }}: Database {{ $labels.database }} has no proven backup"
           runbook: docs/operations/runbook.md#noprovenbackup
 
+      - alert: MeridianSlotNearLimit
+        expr: meridian_replication_slot_retained_bytes > ignoring (slot) group_left 0.5 * meridian_replication_slot_limit_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Replication slot {{ $labels.slot }} retains over half of its limit"
+          runbook: docs/operations/runbook.md#slotnearlimit
+
+      - alert: MeridianSlotInactive
+        expr: meridian_replication_slot_active == 0 unless meridian_replication_slot_retained_bytes < 2^20
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Replication slot {{ $labels.slot }} has no consumer"
+          runbook: docs/operations/runbook.md#slotinactive
+
+      - alert: MeridianSlotLost
+        expr: meridian_replication_slot_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: Replication slot {{ $labels.slot }} has lost changes"
+          runbook: docs/operations/runbook.md#slotlost
+
+      - alert: MeridianSequencerBlocked
+        expr: meridian_replication_sequencer_blocked == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: A prepared transaction or a paused job blocks all replication slots"
+          runbook: docs/operations/runbook.md#sequencerblocked
+
+      - alert: MeridianSequencerLagging
+        expr: meridian_replication_sequencer_lag_seconds > 60 unless meridian_replication_sequencer_blocked == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: The change log is over a minute behind"
+          runbook: docs/operations/runbook.md#sequencerlagging
+
+      - alert: MeridianSubscriptionFailing
+        expr: meridian_subscription_failing == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: Subscription {{ $labels.subscription }} cannot apply changes"
+          runbook: docs/operations/runbook.md#subscriptionfailing
+
+      - alert: MeridianSubscriptionLagging
+        expr: meridian_subscription_lag_seconds > 300 unless meridian_subscription_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Subscription {{ $labels.subscription }} is over five minutes behind"
+          runbook: docs/operations/runbook.md#subscriptionlagging
+
+      - alert: MeridianChangefeedFailing
+        expr: meridian_changefeed_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Changefeed {{ $labels.job_id }} cannot deliver changes"
+          runbook: docs/operations/runbook.md#changefeedfailing
+
+      - alert: MeridianChangefeedLagging
+        expr: meridian_changefeed_lag_seconds > 300 unless meridian_changefeed_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Changefeed {{ $labels.job_id }} is over five minutes behind"
+          runbook: docs/operations/runbook.md#changefeedlagging
+
       - alert: MeridianTimeZoneRulesDiffer
         expr: meridian_time_zone_rules_mismatches > 0
         for: 30m

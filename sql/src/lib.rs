@@ -48,6 +48,7 @@ pub use sql_session::{
     ConnectionLimits, Disconnect, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
     SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
 };
+pub use sql_session::{ReplicationHealth, SlotHealth, StreamHealth};
 pub use sql_stats::{StatementTrace, TraceSummary};
 pub use sql_types as types;
 pub use sql_upstream as upstream;

@@ -45,6 +45,11 @@ impl SqlNode {
         self.shared.scheduler.health()
     }
 
+    /// The state of the cluster's slots, subscriptions and changefeeds, a few seconds ago.
+    pub fn replication_health(&self) -> sql_session::ReplicationHealth {
+        self.shared.replication_health.lock().clone()
+    }
+
     /// The node's job registry.
     pub fn jobs(&self) -> &Arc<sql_jobs::Jobs> {
         &self.shared.jobs

@@ -152,6 +152,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-session",
         &[
+            "sql-subscribe-state",
             "sql-subscribe",
             "sql-upstream",
             "sql-changes",

@@ -15,6 +15,7 @@ import { nodePage } from "./pages/node.js";
 import { overviewPage } from "./pages/overview.js";
 import { problemsPage } from "./pages/problems.js";
 import { rangesPage } from "./pages/ranges.js";
+import { replicationPage } from "./pages/replication.js";
 import { sessionsPage } from "./pages/sessions.js";
 import { statementsPage } from "./pages/statements.js";
 import { tablePage, tablesPage } from "./pages/tables.js";
@@ -31,6 +32,7 @@ const PAGES = [
   { path: "#/traces", title: "Traces", view: tracesPage },
   { path: "#/sessions", title: "Sessions", view: sessionsPage },
   { path: "#/jobs", title: "Jobs", view: jobsPage },
+  { path: "#/replication", title: "Replication", view: replicationPage },
   { path: "#/events", title: "Events", view: eventsPage },
   { path: "#/problems", title: "Problems", view: problemsPage },
 ];

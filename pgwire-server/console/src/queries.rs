@@ -56,6 +56,14 @@ pub(crate) fn statement(name: &str, argument: &str) -> Result<String, Error> {
         "resume-job" => with_id("RESUME JOB")?,
         "cancel-job" => with_id("CANCEL JOB")?,
         "backup-proofs" => "SELECT * FROM pg_catalog.pg_backup_proofs ORDER BY datname".to_owned(),
+        "subscriptions" => "SELECT * FROM pg_catalog.pg_subscription_status ORDER BY datname, subname".to_owned(),
+        "changefeeds" => "SHOW CHANGEFEED JOBS".to_owned(),
+        "slots" => "SELECT * FROM pg_catalog.pg_replication_slots ORDER BY slot_name".to_owned(),
+        "slot-sizes" => {
+            "SELECT slot_name, ((SELECT pg_catalog.pg_current_wal_lsn()) - restart_lsn)::int8 AS retained_bytes \
+                         FROM pg_catalog.pg_replication_slots"
+                .to_owned()
+        }
         "schedules" => "SHOW SCHEDULES".to_owned(),
         _ => return Err(Error::Invalid(format!("unknown query {name:?}"))),
     })

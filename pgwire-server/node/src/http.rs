@@ -181,6 +181,7 @@ fn readings(state: &HttpState, observation: Observation) -> Readings {
         gateway: state.transactions.get().map(txn::SharedCounts::read).unwrap_or_default(),
         jobs,
         backups: observation.backups,
+        replication: observation.replication,
         store: status.counts,
         log: status.log,
         clock_fenced: status.clock_fault.is_some().into(),

@@ -7,6 +7,7 @@ mod engine;
 mod jobs;
 mod links;
 mod process;
+mod replication;
 mod resources;
 mod sync_latency;
 mod transactions;
@@ -29,6 +30,7 @@ pub use clients::ClientMetrics;
 use engine::EngineMetrics;
 use jobs::JobMetrics;
 use links::LinkMetrics;
+use replication::ReplicationMetrics;
 pub use resources::ResourceMetrics;
 use transactions::TransactionMetrics;
 
@@ -60,6 +62,7 @@ pub struct Metrics {
     links: LinkMetrics,
     jobs: JobMetrics,
     backups: BackupMetrics,
+    replication: ReplicationMetrics,
     checks: Family<CheckLabel, Gauge>,
     clock_fenced: Gauge,
     clock_error: Gauge<f64, AtomicU64>,
@@ -134,6 +137,8 @@ pub struct Readings {
     pub jobs: sql::jobs::JobCounts,
     /// The cluster's backups.
     pub backups: sql::BackupHealth,
+    /// The cluster's slots, subscriptions and changefeeds.
+    pub replication: sql::ReplicationHealth,
     /// What its Raft log has written.
     pub log: raft_groups::wal::WalStats,
 }
@@ -166,6 +171,7 @@ impl Metrics {
             links: LinkMetrics::default(),
             jobs: JobMetrics::default(),
             backups: BackupMetrics::default(),
+            replication: ReplicationMetrics::default(),
             checks: Family::default(),
             clock_fenced: Gauge::default(),
             clock_error: Gauge::default(),
@@ -226,6 +232,7 @@ impl Metrics {
         self.links.register(&mut registry);
         self.jobs.register(&mut registry);
         self.backups.register(&mut registry);
+        self.replication.register(&mut registry);
         registry.register(
             "replica_checks",
             "Replica consistency checks run by this node since startup: consistent, inconsistent or indeterminate",
@@ -289,6 +296,7 @@ impl Metrics {
         self.clients.count_open_files();
         self.jobs.set(readings.jobs);
         self.backups.set(readings.backups);
+        self.replication.set(readings.replication);
         self.replicas.set(readings.replicas);
         self.leases.set(readings.leases);
         self.requests.set(readings.requests);

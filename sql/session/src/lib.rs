@@ -32,4 +32,4 @@ pub use session::{
     Disconnect, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, SuspendedStatement,
     TransactionStatus,
 };
-pub use shared::{Shared, SqlNodeConfig, SqlSettings};
+pub use shared::{ReplicationHealth, Shared, SlotHealth, SqlNodeConfig, SqlSettings, StreamHealth};

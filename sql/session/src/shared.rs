@@ -4,10 +4,12 @@ mod destinations;
 mod garbage;
 mod job_cluster;
 mod protection;
+mod replication_health;
 mod session_view;
 mod slot_cluster;
 mod statistics;
 
+pub use replication_health::{ReplicationHealth, SlotHealth, StreamHealth};
 pub(crate) use session_view::view_of;
 
 use std::sync::Arc;
@@ -122,6 +124,8 @@ pub struct Shared {
     pub scheduler: Arc<sql_schedule::Scheduler>,
     /// The replication slots and their log.
     pub slots: Arc<sql_slots::Slots>,
+    /// The state of slots, subscriptions and changefeeds at the last poll.
+    pub replication_health: parking_lot::Mutex<ReplicationHealth>,
     /// Those that are open.
     pub sessions: Arc<Sessions>,
     pub(crate) dialer: Arc<dyn sql_upstream::Dialer>,
@@ -201,6 +205,7 @@ impl Shared {
             resources: backups.resources.clone(),
             jobs: backups.jobs.clone(),
             contention_queues: Arc::default(),
+            replication_health: Default::default(),
             row_ids,
             uuid_clock,
             large_object_ids: Default::default(),
@@ -235,6 +240,7 @@ impl Shared {
         sql_subscribe::register(&shared.jobs, Shared::subscription_host(Arc::downgrade(shared)));
         protection::start(shared);
         garbage::start(shared);
+        replication_health::start(shared);
         statistics::start(shared);
     }
 

@@ -35,11 +35,19 @@ fn sample_exposition() -> String {
         restarts: [("sample", 1)].into(),
         ..txn::Counts::default()
     };
+    let stream = sql::StreamHealth { lag: Some(std::time::Duration::ZERO), ..Default::default() };
+    let replication = sql::ReplicationHealth {
+        slots: vec![sql::SlotHealth::default()],
+        subscriptions: vec![stream.clone()],
+        changefeeds: vec![stream],
+        ..Default::default()
+    };
     metrics.render(Readings {
         actions: vec![("sample", 1)],
         relayed_links: vec![raft_groups::network::RelayedLink { peer: 2.into(), relay: 3.into() }],
         checks: [("sample", 1); 3],
         gateway,
+        replication,
         backups: sql::BackupHealth { proven_ages: vec![("sample".to_owned(), None)], ..Default::default() },
         ..Readings::default()
     })

@@ -36,6 +36,9 @@ export function loadProblems(cluster) {
     failedJobs(rows("Jobs", pollQuery("jobs", 20)), cluster),
     missingBackups(cluster.local?.report?.gauges ?? {}),
     oldProofs(rows("Proven backups", pollQuery("backup-proofs", 20))),
+    lostSlots(rows("Replication slots", pollQuery("slots", 20))),
+    failingSubscriptions(rows("Subscriptions", pollQuery("subscriptions", 20))),
+    failingChangefeeds(rows("Changefeeds", pollQuery("changefeeds", 20))),
   ].filter(Boolean);
   problems.sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
   return { problems, skipped, isLoading };
@@ -149,5 +152,41 @@ function oldProofs(databases) {
     title: `No recent proven backup of ${format.count(old.length, "database")}`,
     details: old.slice(0, 3).map(({ datname, age }) => `${datname}: ${format.seconds(age)} old`),
     action: "Look for failed trial restores on the Jobs page, then run `BACKUP` with `verify_restore`.",
+  };
+}
+
+function lostSlots(slots) {
+  const lost = slots.filter((slot) => slot.wal_status === "lost");
+
+  return lost.length > 0 && {
+    alert: "SlotLost",
+    tone: "warn",
+    title: `${format.count(lost.length, "replication slot")} lost changes`,
+    details: [format.list(lost.map((slot) => slot.slot_name))],
+    action: "Drop each slot with `pg_drop_replication_slot`. Its consumer needs a new slot and a new copy of the tables.",
+  };
+}
+
+function failingSubscriptions(subscriptions) {
+  const failing = subscriptions.filter((subscription) => subscription.error_code);
+
+  return failing.length > 0 && {
+    alert: "SubscriptionFailing",
+    tone: "warn",
+    title: `${format.count(failing.length, "subscription")} cannot apply changes`,
+    details: failing.slice(0, 3).map(({ subname, error, error_code: code }) => `${subname}: ${error ?? code}`),
+    action: "Correct the cause shown on the Replication page. The publisher retains its changes meanwhile.",
+  };
+}
+
+function failingChangefeeds(changefeeds) {
+  const failing = changefeeds.filter((changefeed) => changefeed.status === "running" && changefeed.error);
+
+  return failing.length > 0 && {
+    alert: "ChangefeedFailing",
+    tone: "warn",
+    title: `${format.count(failing.length, "changefeed")} cannot deliver changes`,
+    details: failing.slice(0, 3).map((changefeed) => `Job ${changefeed.job_id}: ${changefeed.error}`),
+    action: "Repair the sink or its credentials. The changefeed then continues by itself.",
   };
 }

@@ -4,7 +4,7 @@ import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { pollQuery } from "../lib/resources.js";
 import { loadCluster } from "../model/cluster.js";
-import { actionButton } from "../ui/action.js";
+import { jobActions } from "../ui/job-actions.js";
 import { codeColumn, column, filterInput, numberColumn, table, tableState } from "../ui/table.js";
 import { badge, bar, choice, facts, heading, loaded, notice, panel } from "../ui/widgets.js";
 
@@ -15,12 +15,6 @@ const proofState = tableState();
 const TYPES = [[null, "All"], ["BACKUP", "Backups"], ["RESTORE", "Restores"], ["SCHEMA CHANGE", "Schema changes"]];
 const TONES = { running: "busy", succeeded: "good", failed: "bad", paused: "warn", reverting: "warn" };
 
-const ACTIONS = [
-  { label: "Pause", query: "pause-job", statuses: ["running"], consequence: "The job stops at its last checkpoint." },
-  { label: "Resume", query: "resume-job", statuses: ["paused"], consequence: "The job continues from its last checkpoint." },
-  { label: "Cancel", query: "cancel-job", statuses: ["running", "paused"], consequence: "The job's work is reverted." },
-];
-
 const JOB_COLUMNS = [
   column("Job", "job_id"),
   codeColumn("Statement", "description"),
@@ -28,7 +22,7 @@ const JOB_COLUMNS = [
   numberColumn("Progress", "fraction_completed", (fraction) => bar(format.percent(fraction), fraction, 1)),
   numberColumn("Created", "created", format.dateTime),
   numberColumn("Finished", "finished", format.dateTime),
-  column("", null, actions),
+  column("", null, jobActions),
 ];
 
 const SCHEDULE_COLUMNS = [
@@ -70,12 +64,6 @@ export const jobsPage = () => [
     loaded(pollQuery("backup-proofs", 5), ({ rows }) =>
       table(proofState, { rows, columns: PROOF_COLUMNS, emptyText: "No databases." }))),
 ];
-
-function actions({ job_id: id, status, description: statement }) {
-  const button = (action) =>
-    actionButton({ ...action, label: `${action.label} job`, id, question: `${action.label} job ${id}?`, statement });
-  return h("div.actions", ACTIONS.filter(({ statuses }) => statuses.includes(status)).map(button));
-}
 
 const jobDetail = (job) => [
   job.error && notice(job.error, "bad"),

@@ -27,6 +27,7 @@ PAGES = [
     "Traces",
     "Sessions",
     "Jobs",
+    "Replication",
     "Events",
     "Problems",
 ]
@@ -315,6 +316,32 @@ class ConsoleTest(unittest.TestCase):
 
         self.visit("Problems")
         expect(self.panel("Current problems")).not_to_contain_text("under-replicated")
+
+    def test_changefeeds_are_listed(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        sql = self.connect(node)
+        sql.execute("CREATE ROLE ann LOGIN")
+        sql.execute(f'CREATE TABLE "{MARKUP}" (id int PRIMARY KEY)')
+        # The node's own HTTP port refuses the requests.
+        sink = f"webhook-http://{node.http}/missing"
+        sql.execute(f"""CREATE CHANGEFEED FOR "{MARKUP}" INTO '{sink}' WITH webhook_auth_header = 'sesame'""")
+        sql.execute(f'INSERT INTO "{MARKUP}" VALUES (1)')
+
+        self.page.goto(f"http://{node.http}/#/problems")
+        expect(self.panel("Current problems")).to_contain_text("1 changefeed cannot deliver changes")
+        self.visit("Replication")
+        changefeeds = self.panel("Changefeeds")
+        self.shows_markup_as_text(changefeeds)
+        changefeeds.get_by_label("Details").click()
+        expect(changefeeds.locator(".notice.bad")).to_contain_text("could not post")
+        expect(self.panel("Replication slots")).to_contain_text(re.compile(r"changefeed_\d+_1.*\d B"))
+        self.assertNotIn("sesame", self.page.content())
+
+        self.confirm(changefeeds, "Cancel job")
+        expect(self.panel("Replication slots")).to_contain_text("No replication slots")
+        self.page.get_by_role("button", name="Log out").click()
+        self.log_in("ann", "")
+        expect(changefeeds).to_contain_text("No changefeeds")
 
     def test_loads_without_a_quorum(self) -> None:
         for lost_region, headline in [("us", "Region us is unreachable"), ("eu", "Node 1 is down")]:

@@ -41,6 +41,7 @@ pub(super) struct Observation {
     pub sql_memory_bytes: usize,
     pub jobs: sql::jobs::JobCounts,
     pub backups: sql::BackupHealth,
+    pub replication: sql::ReplicationHealth,
     /// Why no statement can run.
     pub unavailable: Option<String>,
     /// The node is cut off, but still serves stale reads.
@@ -57,6 +58,7 @@ impl Observation {
             sql_memory_bytes: clients.sql.reserved_memory_bytes(),
             jobs: clients.sql.jobs().counts(),
             backups: clients.sql.backup_health(),
+            replication: clients.sql.replication_health(),
             unavailable,
             serves_stale_reads: clients.sql.serves_only_stale_reads(),
         }
