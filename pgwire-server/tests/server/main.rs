@@ -5,6 +5,7 @@
 
 #[cfg(target_os = "linux")]
 mod call_limits;
+mod changefeeds;
 mod cli;
 mod connections;
 mod console;
