@@ -2,15 +2,19 @@
 //!
 //! A session that has set up an origin marks each transaction that writes with it, and raises the origin's progress in
 //! that transaction. It holds a replicated lock meanwhile, which keeps out other sessions on all nodes.
+//!
+//! Each subscription also appears as an origin, `pg_<oid>`, which can only be read.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use sql_catalog::SubscriptionDescriptor;
 use sql_catalog::origins::{Origins, session_key};
 use sql_catalog::pg_catalog::{OriginFunction, SessionFunction, SystemTable};
 use sql_changes::Origin;
 use sql_context::Row;
 use sql_error::{RetryScope, SqlError, code};
+use sql_subscribe_state::read_progress;
 use sql_types::{Datum, Special};
 use txn::{HeldLocks, LockStrength, Transaction, TxnOptions, WaitPolicy};
 
@@ -94,6 +98,18 @@ async fn run(
     let name = args.first().and_then(Datum::as_str).unwrap_or_default();
     let not_set_up = || prerequisite("no replication origin is configured");
 
+    if let Some((id, _)) = subscriptions(session).into_iter().find(|(_, own)| own == name) {
+        match function {
+            OriginFunction::Create => {}
+            OriginFunction::Oid => return Ok(Datum::Oid(id)),
+            OriginFunction::Progress => return Ok(lsn_or_null(read_progress(origins.0, id).await?.applied_lsn)),
+            _ => {
+                let what = format!("{} for a subscription's origin", SessionFunction::Origin(function).name());
+                return Err(SqlError::unsupported(what).hint("To skip a transaction, use ALTER SUBSCRIPTION ... SKIP."));
+            }
+        }
+    }
+
     match function {
         OriginFunction::Create => {
             if name.starts_with("pg_") || ["any", "none"].iter().any(|word| name.eq_ignore_ascii_case(word)) {
@@ -174,25 +190,35 @@ pub(super) async fn rows(session: &mut Session, table: &SystemTable) -> Result<V
     let transaction = session.handle().await?.transaction.clone();
     let origins = Origins(&transaction);
 
-    let mut rows = Vec::new();
+    let mut all = Vec::new();
     for (id, name) in origins.list().await? {
-        let mut row = vec![Datum::Oid(id.into()), Datum::Text(name)];
-        if table.name == "pg_replication_origin_status" {
-            // A local LSN is assigned only after the commit.
-            row.extend([progress(&origins, id).await?, Datum::Null]);
-        }
-        if row.get(2).is_none_or(|lsn| !lsn.is_null()) {
-            rows.push(row);
-        }
+        all.push((id.into(), name, origins.progress(id).await?));
     }
-    Ok(rows)
+    for (id, name) in subscriptions(session) {
+        all.push((id, name, read_progress(&transaction, id).await?.applied_lsn));
+    }
+
+    let row = |(id, name, lsn): (u32, String, u64)| match table.name {
+        "pg_replication_origin" => Some(vec![Datum::Oid(id), Datum::Text(name)]),
+        // A local LSN is assigned only after the commit.
+        _ => (lsn > 0).then(|| vec![Datum::Oid(id), Datum::Text(name), lsn_or_null(lsn), Datum::Null]),
+    };
+    Ok(all.into_iter().filter_map(row).collect())
+}
+
+/// The OIDs of all subscriptions, and the names of their origins.
+fn subscriptions(session: &Session) -> Vec<(u32, String)> {
+    let catalog = session.catalog();
+    let all = catalog.databases().flat_map(|database| catalog.all::<SubscriptionDescriptor>(database.id));
+    all.map(|subscription| (subscription.id, format!("pg_{}", subscription.id))).collect()
 }
 
 async fn progress(origins: &Origins<'_>, id: u16) -> Result<Datum, SqlError> {
-    Ok(match origins.progress(id).await? {
-        0 => Datum::Null,
-        lsn => Special::Lsn(lsn).into(),
-    })
+    origins.progress(id).await.map(lsn_or_null)
+}
+
+fn lsn_or_null(lsn: u64) -> Datum {
+    if lsn == 0 { Datum::Null } else { Special::Lsn(lsn).into() }
 }
 
 async fn existing(origins: &Origins<'_>, name: &str) -> Result<u16, SqlError> {
