@@ -161,7 +161,7 @@ def debezium(nodes: Cluster) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("meridian", help="the server's binary")
-    parser.add_argument("--port", type=int, default=27300, help="the first of 10 free ports")
+    parser.add_argument("--port", type=int, default=27500, help="the first of 10 free ports")
     parser.add_argument("--only", choices=["subscriber", "recvlogical", "debezium"])
     arguments = parser.parse_args()
 

@@ -45,7 +45,7 @@ def postgresql_programs(version: int) -> Path:
 
 
 @contextmanager
-def postgresql(programs: Path, port: int, log: Path) -> Iterator[None]:
+def postgresql(programs: Path, port: int, log: Path, syncs: bool = False) -> Iterator[None]:
     with tempfile.TemporaryDirectory() as data:
         user = []
         if os.geteuid() == 0:
@@ -54,8 +54,8 @@ def postgresql(programs: Path, port: int, log: Path) -> Iterator[None]:
 
         initdb = [*user, f"{programs}/initdb", "--no-sync", "--auth=trust", "-U", "postgres", "--locale=C.UTF-8", data]
         subprocess.run(initdb, cwd=data, stdout=subprocess.DEVNULL, check=True, timeout=120)
-        settings = [f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--fsync=off"]
-        settings += ["--wal_level=logical", "--wal_retrieve_retry_interval=500"]
+        settings = [f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="]
+        settings += [f"--fsync={syncs}", "--wal_level=logical", "--wal_retrieve_retry_interval=500"]
         with running([*user, f"{programs}/postgres", "-D", data, *settings], log):
             try:
                 query(url([port], "postgres"), "SELECT 1")
