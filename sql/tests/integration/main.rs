@@ -10,6 +10,7 @@ mod built_in_privileges;
 mod bulk_loads;
 mod case_folding;
 mod catalog_caches;
+mod change_capture;
 mod collations;
 mod column_cache;
 mod constraints;
