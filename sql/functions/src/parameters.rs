@@ -4,7 +4,7 @@
 pub type Parameter = (&'static str, Option<&'static str>);
 
 /// Functions, and their parameters in order. A function whose overloads differ in that order has several entries.
-const LISTS: [(&str, &str); 24] = [
+const LISTS: [(&str, &str); 25] = [
     ("array_sort", "array descending nulls_first"),
     ("json_strip_nulls jsonb_strip_nulls", "target strip_in_arrays"),
     ("jsonb_insert", "jsonb_in path replacement insert_after"),
@@ -22,6 +22,7 @@ const LISTS: [(&str, &str); 24] = [
     ("parse_ident", "str strict"),
     ("pg_create_logical_replication_slot", "slot_name plugin temporary=false twophase=false failover"),
     ("pg_input_error_info", "value type_name"),
+    ("pg_logical_emit_message", "transactional prefix message flush"),
     (
         "pg_logical_slot_get_changes pg_logical_slot_get_binary_changes pg_logical_slot_peek_changes \
          pg_logical_slot_peek_binary_changes",

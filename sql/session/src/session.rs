@@ -20,6 +20,7 @@ mod function_call;
 mod historical_source;
 mod imported_snapshot;
 mod large_objects;
+mod logical_message;
 mod limits;
 mod log_in;
 mod modes;

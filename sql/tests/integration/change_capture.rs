@@ -154,6 +154,19 @@ fn a_row_that_changes_its_partition_is_deleted_and_inserted() {
 }
 
 #[test]
+fn a_message_is_undone_only_if_it_is_transactional() {
+    let committed = "INSERT INTO t VALUES (1, 'a') RETURNING pg_logical_emit_message(true, 'p', v); DELETE FROM t";
+    let rolled_back = "BEGIN; SELECT pg_logical_emit_message(true, 'p', 'lost');
+        SELECT pg_logical_emit_message(false, 'p', 'kept'::bytea, flush => true); ROLLBACK";
+    let steps: &[(&str, &[&str])] = &[
+        (committed, &["insert t (1, a)", "message p a", "delete t (1, NULL)"]),
+        (rolled_back, &["immediate message p kept"]),
+        ("SELECT pg_logical_emit_message(true, 'p', NULL)", &[]),
+    ];
+    check(TABLE, "p", steps);
+}
+
+#[test]
 fn a_failing_row_filter_stops_only_its_consumers() {
     in_runtime(async {
         let mut fixture = Fixture::start(&format!("{TABLE}; CREATE PUBLICATION few FOR TABLE t WHERE (10 / id > 1)")).await;
@@ -214,7 +227,7 @@ fn bulk_loads_are_recorded_once() {
 
 #[test]
 fn a_new_slot_waits_for_writers_without_row_locks() {
-    for statement in ["TRUNCATE t", "CREATE TABLE u AS SELECT 1"] {
+    for statement in ["TRUNCATE t", "CREATE TABLE u AS SELECT 1", "SELECT pg_logical_emit_message(true, 'p', 'a')"] {
         in_runtime(async {
             tokio::time::pause();
             let mut fixture = Fixture::without_slot(TABLE).await;

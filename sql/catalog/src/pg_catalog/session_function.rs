@@ -7,7 +7,7 @@ use sql_types::PgType::{self, Bool, Bytea, Int4, Int8, Lsn, Name, Oid, Text, Tex
 use sql_types::{Field, Type};
 
 use self::Returns::{Row, Rows, Value};
-use self::SessionFunction::{LargeObject, Origin, Slot};
+use self::SessionFunction::{EmitMessage, LargeObject, Origin, Slot};
 use super::SystemTable;
 
 /// A function that the session executes.
@@ -19,6 +19,8 @@ pub enum SessionFunction {
     Slot(SlotFunction),
     /// One on replication origins.
     Origin(OriginFunction),
+    /// `pg_logical_emit_message`.
+    EmitMessage,
 }
 
 /// A function on large objects.
@@ -130,6 +132,10 @@ const SIGNATURES: &[Signature] = &[
     ("pg_current_wal_lsn", &[], Value(Lsn), Slot(SlotFunction::CurrentLsn)),
     ("pg_current_wal_flush_lsn", &[], Value(Lsn), Slot(SlotFunction::CurrentFlushLsn)),
     ("pg_current_wal_insert_lsn", &[], Value(Lsn), Slot(SlotFunction::CurrentInsertLsn)),
+    ("pg_logical_emit_message", &[Bool, Text, Text], Value(Lsn), EmitMessage),
+    ("pg_logical_emit_message", &[Bool, Text, Bytea], Value(Lsn), EmitMessage),
+    ("pg_logical_emit_message", &[Bool, Text, Text, Bool], Value(Lsn), EmitMessage),
+    ("pg_logical_emit_message", &[Bool, Text, Bytea, Bool], Value(Lsn), EmitMessage),
     ("pg_replication_origin_create", &[Text], Value(Oid), Origin(OriginFunction::Create)),
     ("pg_replication_origin_drop", &[Text], Value(Void), Origin(OriginFunction::Drop)),
     ("pg_replication_origin_oid", &[Text], Value(Oid), Origin(OriginFunction::Oid)),
@@ -186,6 +192,7 @@ impl SessionFunction {
         match self {
             LargeObject(function) => function.writes(),
             Slot(_) => false,
+            EmitMessage => true,
             Origin(function) => {
                 matches!(function, OriginFunction::Create | OriginFunction::Drop | OriginFunction::Advance)
             }

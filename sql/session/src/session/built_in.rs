@@ -5,7 +5,7 @@ use sql_error::SqlError;
 use sql_execute::KeptRows;
 use sql_types::Datum;
 
-use super::{Session, large_objects, origins, slots};
+use super::{Session, large_objects, logical_message, origins, slots};
 
 /// The values of a call, each as a row of one column.
 pub(super) async fn call(
@@ -23,6 +23,7 @@ pub(super) async fn call(
         SessionFunction::Origin(function) => {
             rows.push(vec![Box::pin(origins::call(session, function, args)).await?])?
         }
+        SessionFunction::EmitMessage => rows.push(vec![Box::pin(logical_message::emit(session, args)).await?])?,
         SessionFunction::Slot(function) => Box::pin(slots::call(session, function, args, &mut rows)).await?,
     }
     Ok(rows)
