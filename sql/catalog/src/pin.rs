@@ -305,9 +305,12 @@ impl Pin {
     }
 
     /// The keys to verify beyond the lease: the descriptors in use, unless the commit verifies them.
-    pub fn leased_reads(&self, is_verified: impl Fn(u32) -> bool) -> LeasedReads {
+    ///
+    /// A writer also relies on the descriptor of its `database`, which says whether changes must be recorded. The creation of a
+    /// slot does not wait for a node without a lease (`slot_starts_at_snapshot`).
+    pub fn leased_reads(&self, database: u32, is_verified: impl Fn(u32) -> bool) -> LeasedReads {
         let used = self.noted.iter().filter(|(id, mode)| *mode == LockMode::AccessShare && !is_verified(*id));
-        let mut keys = Vec::with_capacity(self.noted.len() + 1);
+        let mut keys = Vec::with_capacity(self.noted.len() + 2);
         keys.extend(used.map(|(id, _)| keys::descriptor_key(*id)));
         if let Some(record) = self.manager.pins.lock().open.get(&self.id) {
             let drawn = record.sequences.keys().filter(|(_, mode)| *mode == LockMode::RowExclusive).map(|(id, _)| *id);
@@ -315,6 +318,9 @@ impl Pin {
             keys.extend(shared.map(keys::descriptor_key));
         }
         keys.extend((!keys.is_empty() && !self.has_object_locks).then(keys::explicit_locks_key));
+
+        let writes = self.noted.iter().any(|(_, mode)| mode.conflicts_with(LockMode::Share));
+        keys.extend(writes.then(|| keys::descriptor_key(database)));
         LeasedReads { keys, read_at: self.read_at, expiration: self.expiration.clone() }
     }
 

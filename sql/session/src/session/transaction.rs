@@ -123,7 +123,7 @@ const CLEAR_PAUSE_MAX: Duration = Duration::from_secs(60);
 impl Handle {
     /// The cached descriptors that it relies on. A schema change verifies its own tables and locks when it commits.
     fn leased_reads(&self, locked: &TableLocks) -> LeasedReads {
-        self.pin.leased_reads(|table| {
+        self.pin.leased_reads(self.view.database_id, |table| {
             self.ddl.as_ref().is_some_and(|ddl| {
                 ddl.created.contains(&table)
                     || (ddl.writer.has_changed(table) && locked.granted_at(table, LockMode::Share).is_some())
