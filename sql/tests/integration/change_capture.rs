@@ -60,10 +60,16 @@ fn each_kind_of_statement_is_recorded() {
         ("INSERT INTO t VALUES (1, 'a'), (2, NULL)", &["insert t (1, a)", "insert t (2, NULL)"]),
         ("UPDATE t SET v = v WHERE id = 1", &["update t (1, a)"]),
         ("UPDATE t SET id = 3 WHERE v IS NULL", &["update t (2, NULL) (3, NULL)"]),
-        ("INSERT INTO t VALUES (0), (1) ON CONFLICT (id) DO UPDATE SET v = 'b'", &["insert t (0, NULL)", "update t (1, b)"]),
+        (
+            "INSERT INTO t VALUES (0), (1) ON CONFLICT (id) DO UPDATE SET v = 'b'",
+            &["insert t (0, NULL)", "update t (1, b)"],
+        ),
         ("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING", &[]),
         (merge, &["delete t (3, NULL)", "insert t (4, NULL)"]),
-        ("WITH d AS (DELETE FROM t WHERE id = 4 RETURNING id) INSERT INTO t TABLE d", &["delete t (4, NULL)", "insert t (4, NULL)"]),
+        (
+            "WITH d AS (DELETE FROM t WHERE id = 4 RETURNING id) INSERT INTO t TABLE d",
+            &["delete t (4, NULL)", "insert t (4, NULL)"],
+        ),
         ("CREATE TABLE u AS SELECT 7", &["insert u (7)"]),
         ("TRUNCATE t, u RESTART IDENTITY", &["truncate t, u with options 2"]),
     ];
@@ -94,10 +100,14 @@ fn triggers_and_cascades_are_recorded_in_their_order() {
         CREATE TRIGGER early BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION note();
         CREATE TRIGGER late AFTER INSERT OR TRUNCATE ON t EXECUTE FUNCTION note()"
     );
-    let inserted = ["insert log (early)", "insert t (1, a)", "insert log (early)", "insert t (2, b)", "insert log (late)"];
+    let inserted =
+        ["insert log (early)", "insert t (1, a)", "insert log (early)", "insert t (2, b)", "insert log (late)"];
     let steps: &[(&str, &[&str])] = &[
         ("INSERT INTO t VALUES (1, 'a'), (2, 'b')", &inserted),
-        ("INSERT INTO child VALUES (1); DELETE FROM t WHERE id = 1", &["insert child (1)", "delete t (1, NULL)", "delete child (1)"]),
+        (
+            "INSERT INTO child VALUES (1); DELETE FROM t WHERE id = 1",
+            &["insert child (1)", "delete t (1, NULL)", "delete child (1)"],
+        ),
         ("TRUNCATE t CASCADE", &["truncate t, child with options 1", "insert log (late)"]),
     ];
     check(&schema, "p", steps);
@@ -124,7 +134,10 @@ fn values_that_a_statement_does_not_read_are_recorded() {
     let steps: &[(&str, &[&str])] = &[
         ("UPDATE t SET n = 1 WHERE id = 1", &["update t (1, 0, 100000 bytes) (1, 1, 100000 bytes)"]),
         ("UPDATE t SET n = 2", &["update t (1, 1, 100000 bytes) (1, 2, 100000 bytes)"]),
-        ("INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET n = 3", &["update t (1, 2, 100000 bytes) (1, 3, 100000 bytes)"]),
+        (
+            "INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET n = 3",
+            &["update t (1, 2, 100000 bytes) (1, 3, 100000 bytes)"],
+        ),
         ("DELETE FROM t USING (VALUES (1)) s (i) WHERE id = i", &["delete t (1, 3, 100000 bytes)"]),
     ];
     check(schema, "p", steps);
@@ -147,8 +160,10 @@ fn a_row_that_changes_its_partition_is_deleted_and_inserted() {
         CREATE PUBLICATION root FOR TABLE t WHERE (id <> 2) WITH (publish_via_partition_root)";
     let (insert, update) = ("INSERT INTO t VALUES (1, 'a'), (2, 'b')", "UPDATE t SET id = 11 WHERE id = 1");
 
-    let by_leaf: &[(&str, &[&str])] =
-        &[(insert, &["insert low (a, 1)", "insert low (b, 2)"]), (update, &["delete low (NULL, 1)", "insert high (11, a)"])];
+    let by_leaf: &[(&str, &[&str])] = &[
+        (insert, &["insert low (a, 1)", "insert low (b, 2)"]),
+        (update, &["delete low (NULL, 1)", "insert high (11, a)"]),
+    ];
     check(schema, "p", by_leaf);
     check(schema, "root", &[(insert, &["insert t (1, a)"]), (update, &["delete t (1, NULL)", "insert t (11, a)"])]);
 }
@@ -169,7 +184,8 @@ fn a_message_is_undone_only_if_it_is_transactional() {
 #[test]
 fn a_failing_row_filter_stops_only_its_consumers() {
     in_runtime(async {
-        let mut fixture = Fixture::start(&format!("{TABLE}; CREATE PUBLICATION few FOR TABLE t WHERE (10 / id > 1)")).await;
+        let mut fixture =
+            Fixture::start(&format!("{TABLE}; CREATE PUBLICATION few FOR TABLE t WHERE (10 / id > 1)")).await;
         fixture.run("INSERT INTO t VALUES (0, 'a')").await;
 
         let error = stream::changes(&mut fixture.session, "few").await.expect_err("the filter has failed");
@@ -213,7 +229,9 @@ fn bulk_loads_are_recorded_once() {
         let options = ExecuteOptions { end_of_implicit: true, ..ExecuteOptions::default() };
         let statement = session.parse_in_time("COPY t FROM STDIN CSV".to_owned(), &options).await.unwrap().remove(0);
         let prepared = session.prepare(&statement, &[], &options).await.unwrap();
-        let Ok(Outcome::CopyIn(mut copy)) = session.execute(&prepared, Vec::new(), options).await else { panic!("no COPY") };
+        let Ok(Outcome::CopyIn(mut copy)) = session.execute(&prepared, Vec::new(), options).await else {
+            panic!("no COPY")
+        };
         let lines = String::from_iter((1..=ROWS).map(|id| format!("{id},a\n")));
         session.write_copy(&mut copy, lines.into(), &cancel).await.unwrap();
         session.finish_copy(*copy, &cancel).await.unwrap();

@@ -42,7 +42,6 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
         }
     }
     ddl.lock_tables(&tables, ddl.lock_mode).await?;
-    ddl.host.use_tables(&[], &[RECORDED_WRITE]).await?;
 
     let named = tables.len();
     let cascades = truncate.cascade == Some(ast::CascadeOption::Cascade);
@@ -50,6 +49,11 @@ pub(crate) async fn truncate(ddl: &mut Ddl<'_>, truncate: &ast::Truncate) -> Res
     for id in &tables[named..] {
         ddl.locked_table_if(*id, may_truncate).await?;
     }
+    let catalog = ddl.context().catalog;
+    if tables.iter().filter_map(|id| catalog.table(*id)).any(|table| catalog.is_publishable(table)) {
+        ddl.host.use_tables(&[], &[RECORDED_WRITE]).await?;
+    }
+
     let mut restarted = Vec::new();
     let restarts_identity = matches!(truncate.identity, Some(ast::TruncateIdentityOption::Restart));
     if restarts_identity {

@@ -218,7 +218,9 @@ impl Host for SchemaHost<'_> {
             let Some(planned @ Planned { plan: Plan::Rows(source), .. }) = self.source.as_deref() else {
                 return Err(SqlError::internal("the source of a table was not planned"));
             };
-            self.session.use_tables(&[], &[RECORDED_WRITE]).await?;
+            if self.session.catalog().is_publishable(&table) {
+                self.session.use_tables(&[], &[RECORDED_WRITE]).await?;
+            }
             let mut running = self.session.running_plan(planned, params);
             running.may_load = !planned.is_eager && self.session.may_load(&table);
 
