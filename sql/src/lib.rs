@@ -45,7 +45,7 @@ pub use sql_schema::cluster::{
 };
 pub use sql_schema::password;
 pub use sql_session::{
-    ConnectionLimits, Disconnect, ExecuteOptions, Notice, Notification, Outcome, Prepared, RowsTag, Session,
+    ChangeBatch, ChangeStream, ConnectionLimits, Disconnect, ExecuteOptions, Feedback, Notice, Notification, Outcome, Prepared, ReplicationCommand, ReplicationReply, RowsTag, Session,
     SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
 };
 pub use sql_session::{ReplicationHealth, SlotHealth, StreamHealth};

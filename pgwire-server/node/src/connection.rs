@@ -26,6 +26,7 @@ mod function_call;
 mod keepalive;
 mod portals;
 mod refusal;
+mod replication;
 mod rows;
 mod shutdown;
 mod simple;
@@ -144,6 +145,8 @@ struct Connection<S> {
     skipping: bool,
     /// The client was told that it may go on, and has not.
     is_ready: bool,
+    /// The client has asked for a replication connection.
+    is_wal_sender: bool,
     /// How the session counts if it ends now.
     disconnect: Disconnect,
 }
@@ -174,6 +177,7 @@ pub async fn serve(
     ];
     let mut connection = Connection {
         dismissals: dismissals.into_iter().collect(),
+        is_wal_sender: session.is_wal_sender(),
         framed,
         session,
         shared: Arc::clone(&shared),
@@ -321,7 +325,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             TransactionStatus::Idle => (timeouts.idle_session, "57P05", "idle-session"),
             _ => (timeouts.idle_in_transaction, "25P03", "idle-in-transaction"),
         };
-        let limit = limit.filter(|_| self.is_ready);
+        let limit = limit.filter(|_| self.is_ready && !self.session.has_exported_snapshot());
         let too_long = async {
             match limit {
                 Some(limit) => tokio::time::sleep(limit).await,

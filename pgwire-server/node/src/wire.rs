@@ -16,5 +16,5 @@ mod framed;
 mod frontend;
 
 pub(crate) use framed::MAX_STARTUP_BYTES;
-pub use framed::{Framed, WireError};
+pub use framed::{Framed, Traffic, WireError};
 pub use frontend::{Bind, Frontend, FunctionCall, Parse, StartupPacket, Target};

@@ -25,11 +25,13 @@ mod notifications;
 mod plan_cache;
 mod session;
 mod shared;
+mod walsender;
 
 pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
 pub use session::{
-    Disconnect, ExecuteOptions, Notice, Outcome, Prepared, RowsTag, Session, SessionParams, SuspendedStatement,
+    Disconnect, ExecuteOptions, Notice, Outcome, Prepared, ReplicationReply, RowsTag, Session, SessionParams, SuspendedStatement,
     TransactionStatus,
 };
 pub use shared::{ReplicationHealth, Shared, SlotHealth, SqlNodeConfig, SqlSettings, StreamHealth};
+pub use walsender::{ChangeBatch, ChangeStream, Feedback, ReplicationCommand};

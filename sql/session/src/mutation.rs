@@ -11,4 +11,6 @@ clock::mutants! {
     QueryTablesUnprotected = "query-tables-unprotected",
     /// Pending notifications enter the queue newest first.
     NotificationsReordered = "notifications-reordered",
+    /// A keepalive announces the end of the log although the consumer has not been sent all of it.
+    KeepalivePassesUnsent = "keepalive-passes-unsent",
 }

@@ -36,6 +36,7 @@ mod planning;
 mod prepared;
 mod prepared_names;
 mod procedure;
+mod replication;
 mod row_limit;
 mod savepoint;
 mod schema_host;
@@ -67,6 +68,7 @@ use sql_parser::Statement;
 
 pub use outcome::{Outcome, RowsTag};
 pub use prepared::Prepared;
+pub use replication::ReplicationReply;
 pub use tracking::{Disconnect, SuspendedStatement};
 
 pub(crate) use utility::done;
@@ -109,6 +111,8 @@ pub struct SessionParams {
     pub settings: Vec<(String, String)>,
     /// Whether the node offers TLS.
     pub has_tls: bool,
+    /// `replication=database`: the session also accepts replication commands.
+    pub is_wal_sender: bool,
 }
 
 /// How a statement is executed.
@@ -187,6 +191,8 @@ pub struct Session {
     source_time: Option<txn::Timestamp>,
     /// How many of its next blocks are expected to write, because an earlier one has.
     expected_writers: u8,
+    /// Keeps the snapshot that `CREATE_REPLICATION_SLOT` has exported from garbage collection.
+    slot_snapshot: Option<Box<sql_catalog::Pin>>,
     /// While it listens on any channel.
     listener: Option<Listener>,
     calls: sql_routine::CallStack<nested::NestedPlan>,
@@ -256,6 +262,7 @@ impl Session {
             has_commit_actions: false,
             source_time: None,
             expected_writers: 0,
+            slot_snapshot: None,
             listener: None,
             notices: Vec::new(),
             report: None,

@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use pgwire::messages::response::EmptyQueryResponse;
 use sql::cpu::TimeSlice;
-use sql::{ExecuteOptions, Outcome, SqlError, Statement};
+use sql::{ExecuteOptions, Outcome, ReplicationCommand, SqlError, Statement};
 use tokio::io::{AsyncRead, AsyncWrite};
 use traces::Instrument;
 
@@ -17,6 +17,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // The unnamed statement and portal do not outlive a simple query.
         self.session.close_prepared("");
         self.portals.remove("");
+        if self.is_wal_sender {
+            self.session.release_exported_snapshot();
+            if let Some(command) = ReplicationCommand::parse(&text)? {
+                return Box::pin(self.replication_command(command)).await;
+            }
+        }
+
         let statements = self.parse_text(text).await?;
         if statements.is_empty() {
             self.framed.send(&EmptyQueryResponse::new());
@@ -92,7 +99,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    async fn send_outcome(
+    pub(super) async fn send_outcome(
         &mut self,
         outcome: Outcome,
         is_binary: bool,

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use pgwire::messages::startup::{Authentication, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey};
-use sql::{Session, SessionParams, SqlError};
+use sql::{ReplicationCommand, Session, SessionParams, SqlError};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout_at};
 
@@ -148,9 +148,8 @@ fn session_params(parameters: Vec<(String, String)>) -> Result<SessionParams, Sq
             "user" => params.user = value,
             "database" => params.database = value,
             "application_name" => params.application_name = value,
-            "replication" if !matches!(value.as_str(), "false" | "off" | "no" | "0") => {
-                return Err(SqlError::unsupported("the replication protocol"));
-            }
+            "replication" if value == "database" => params.is_wal_sender = true,
+            "replication" if sql::settings::boolean(&name, &value)? => return Err(ReplicationCommand::physical()),
             "replication" => {}
             name if name.starts_with("_pq_.") => {}
             "options" => params.settings.extend(parse_options(&value)?),

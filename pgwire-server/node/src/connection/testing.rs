@@ -42,14 +42,19 @@ pub struct Client(DuplexStream);
 impl Client {
     /// Connects, and waits until it may go on.
     pub async fn connect(shared: &Arc<Shared>) -> Client {
+        Client::log_in(shared, "user\0postgres\0").await.0
+    }
+
+    /// Connects with these startup parameters, each name and value followed by a NUL. Also returns what it has heard.
+    pub async fn log_in(shared: &Arc<Shared>, parameters: &str) -> (Client, Vec<String>) {
         let mut client = Client::knock(shared);
         let mut packet = BytesMut::new();
         packet.put_i32(3 << 16);
-        packet.put_slice(b"user\0postgres\0database\0postgres\0\0");
+        packet.put_slice(format!("{parameters}database\0postgres\0\0").as_bytes());
         client.0.write_i32(packet.len() as i32 + 4).await.expect("sent");
         client.0.write_all(&packet).await.expect("sent");
-        client.until(b'Z').await;
-        client
+        let heard = client.until(b'Z').await;
+        (client, heard)
     }
 
     /// Connects, and says nothing.

@@ -5,6 +5,7 @@ mod copy;
 mod cursors;
 mod pipelines;
 mod portals;
+mod replication;
 mod signals;
 mod timeouts;
 

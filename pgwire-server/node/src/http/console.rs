@@ -121,6 +121,7 @@ impl ConsoleBackend {
             application_name: "meridian console".to_owned(),
             settings: SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec(),
             has_tls: client.is_encrypted,
+            is_wal_sender: false,
         };
         let sql = node.sql.clone();
         let (client_address, server_address) = (client.address, self.address);

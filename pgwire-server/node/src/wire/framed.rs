@@ -1,6 +1,8 @@
 //! A socket as a stream of messages in, and one buffer out.
 
 use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -67,6 +69,14 @@ pub struct Framed<S> {
     /// See [`Framed::give_up_at`].
     ending: CancelToken,
     encoding: Encoding,
+}
+
+/// See [`Framed::read_while_sending`].
+pub enum Traffic {
+    /// A message has arrived; `None` when the client has left.
+    Received(Option<Frontend>),
+    /// The output buffer has become empty.
+    Sent,
 }
 
 /// A message that there is no room for.
@@ -161,6 +171,36 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
                 return Ok(None);
             }
         }
+    }
+
+    /// Sends what is buffered while it waits for a message, and returns when either is done. Cancel safe.
+    pub async fn read_while_sending(&mut self) -> Result<Traffic, WireError> {
+        let had_output = !self.outgoing.is_empty();
+        std::future::poll_fn(|context| {
+            let sent = self.poll_send(context);
+            // The last messages of a client that has left come before the failure to send to it.
+            if let Poll::Ready(message) = pin!(self.read()).poll(context) {
+                return Poll::Ready(message.map(Traffic::Received));
+            }
+            ready!(sent)?;
+            if had_output { Poll::Ready(Ok(Traffic::Sent)) } else { Poll::Pending }
+        })
+        .await
+    }
+
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.outgoing.is_empty() {
+            let is_large = self.outgoing.len() > 4 * SEND_ABOVE_BYTES;
+            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.outgoing))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.outgoing.advance(written),
+            }
+            // What is left of a large buffer would keep all of it.
+            if is_large && self.outgoing.len() <= 4 * SEND_ABOVE_BYTES {
+                self.outgoing = BytesMut::from(&self.outgoing[..]);
+            }
+        }
+        Pin::new(&mut self.socket).poll_flush(context)
     }
 
     /// Sees to it that there is room for the next message, if it is large and not there yet: else it is passed over.

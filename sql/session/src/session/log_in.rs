@@ -15,7 +15,7 @@ impl Session {
     ///
     /// # Errors
     /// 28000 when the role does not exist or may not log in, 53300 at a connection limit; 3D000 when the database does not
-    /// exist, 42501 when the role may not connect to it; 22023 for a setting that does not fit.
+    /// exist, 42501 when the role may not connect to it or replicate; 22023 for a setting that does not fit.
     pub async fn open(shared: Arc<Shared>, params: SessionParams) -> Result<Session, SqlError> {
         let refused = |message: &str| SqlError::new(code::INVALID_AUTHORIZATION_SPECIFICATION, message);
         let mut catalog = shared.manager.current();
@@ -26,6 +26,9 @@ impl Session {
         let role = catalog.role_named(&params.user).map_err(|error| refused(&error.message))?;
         if !role.can_log_in {
             return Err(refused(&format!("role \"{}\" is not permitted to log in", role.name)));
+        }
+        if params.is_wal_sender && !(role.is_superuser || role.replicates) {
+            return Err(SqlError::denied("must be superuser or replication role to start walsender"));
         }
         // Superusers can still examine the node.
         if let Some(cut_off) = shared.manager.cut_off().filter(|cut_off| !cut_off.is_serving && !role.is_superuser) {
@@ -45,6 +48,7 @@ impl Session {
         let slot = shared.connection_slots.acquire(role, database)?;
         let mut session = Session::new(shared, role.user(), database)?;
         session.connection_slot = Some(slot);
+        session.activity.state.lock().wal_sender = params.is_wal_sender.then(Box::default);
         session.take_first_settings(role, database, &params)?;
         session.rest();
         Ok(session)
