@@ -45,8 +45,9 @@ pub use sql_schema::cluster::{
 };
 pub use sql_schema::password;
 pub use sql_session::{
-    ChangeBatch, ChangeStream, ConnectionLimits, Disconnect, ExecuteOptions, Feedback, Notice, Notification, Outcome, Prepared, ReplicationCommand, ReplicationReply, RowsTag, Session,
-    SessionParams, SqlNodeConfig, SqlSettings, SuspendedStatement, TransactionStatus,
+    ChangeBatch, ChangeStream, ConnectionLimits, Disconnect, ExecuteOptions, Feedback, Notice, Notification, Outcome,
+    Prepared, ReplicationCommand, ReplicationReply, RowsTag, Session, SessionParams, SqlNodeConfig, SqlSettings,
+    SuspendedStatement, TransactionStatus,
 };
 pub use sql_session::{ReplicationHealth, SlotHealth, StreamHealth};
 pub use sql_stats::{StatementTrace, TraceSummary};

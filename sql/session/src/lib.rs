@@ -30,8 +30,8 @@ mod walsender;
 pub use connection_limits::ConnectionLimits;
 pub use notifications::Notification;
 pub use session::{
-    Disconnect, ExecuteOptions, Notice, Outcome, Prepared, ReplicationReply, RowsTag, Session, SessionParams, SuspendedStatement,
-    TransactionStatus,
+    Disconnect, ExecuteOptions, Notice, Outcome, Prepared, ReplicationReply, RowsTag, Session, SessionParams,
+    SuspendedStatement, TransactionStatus,
 };
 pub use shared::{ReplicationHealth, Shared, SlotHealth, SqlNodeConfig, SqlSettings, StreamHealth};
 pub use walsender::{ChangeBatch, ChangeStream, Feedback, ReplicationCommand};

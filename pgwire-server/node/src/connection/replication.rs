@@ -15,7 +15,9 @@ use bytes::{Buf, BufMut, Bytes};
 use pgwire::messages::copy::{CopyBothResponse, CopyDone};
 use pgwire::messages::response::CommandComplete;
 use sql::types::datetime::POSTGRES_EPOCH_MICROS;
-use sql::{CancelToken, ChangeBatch, ChangeStream, Disconnect, Feedback, ReplicationCommand, ReplicationReply, SqlError};
+use sql::{
+    CancelToken, ChangeBatch, ChangeStream, Disconnect, Feedback, ReplicationCommand, ReplicationReply, SqlError,
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
@@ -33,8 +35,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(self.ready().await?)
     }
 
-    async fn run_replication_command(&mut self, command: ReplicationCommand, cancel: &CancelToken) -> Result<(), Failure> {
-        let reply = watched(&mut self.framed, cancel, pin!(self.session.run_replication_command(command, cancel))).await?;
+    async fn run_replication_command(
+        &mut self,
+        command: ReplicationCommand,
+        cancel: &CancelToken,
+    ) -> Result<(), Failure> {
+        let reply =
+            watched(&mut self.framed, cancel, pin!(self.session.run_replication_command(command, cancel))).await?;
         let mut stream = match reply {
             ReplicationReply::Outcome(outcome) => return self.send_outcome(outcome, false, false, cancel).await,
             ReplicationReply::Stream(stream) => *stream,

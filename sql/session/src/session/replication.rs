@@ -166,7 +166,8 @@ async fn share_snapshot(
             session.slot_snapshot = Some(Box::new(pin));
 
             // This waits until the snapshot is in the past on the clock of any node that may import it.
-            let reader = session.shared.database.begin(TxnOptions { as_of: Some(snapshot), ..TxnOptions::default() })?;
+            let reader =
+                session.shared.database.begin(TxnOptions { as_of: Some(snapshot), ..TxnOptions::default() })?;
             reader.export_snapshot().await?;
             Ok(Some(name))
         }

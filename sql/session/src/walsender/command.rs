@@ -89,7 +89,8 @@ impl Parser<'_> {
             Some("use") => SnapshotAction::Use,
             Some("nothing") => SnapshotAction::Nothing,
             Some(other) => {
-                let message = format!("unrecognized value for CREATE_REPLICATION_SLOT option \"snapshot\": \"{other}\"");
+                let message =
+                    format!("unrecognized value for CREATE_REPLICATION_SLOT option \"snapshot\": \"{other}\"");
                 return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
             }
         };

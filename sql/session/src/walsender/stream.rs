@@ -157,7 +157,12 @@ impl ChangeStream {
 }
 
 /// Ends after the last update, once its sender is dropped.
-async fn confirm(slots: Arc<Slots>, claim: Arc<Claim>, mut updates: watch::Receiver<Lsn>, ending: CancelToken) -> Result<(), SqlError> {
+async fn confirm(
+    slots: Arc<Slots>,
+    claim: Arc<Claim>,
+    mut updates: watch::Receiver<Lsn>,
+    ending: CancelToken,
+) -> Result<(), SqlError> {
     while updates.changed().await.is_ok() {
         let flushed = *updates.borrow_and_update();
         // A position beyond the end would make the slot skip future changes.

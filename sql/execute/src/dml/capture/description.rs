@@ -23,7 +23,9 @@ pub(super) fn describe(
 ) -> Result<Option<Recording>, SqlError> {
     let catalog = &running.catalog;
     let lineage = Vec::from_iter(std::iter::once(table).chain(catalog.partition_ancestors(table)));
-    let publications = catalog.publications_of(table);
+    let mut publications = catalog.publications_of(table);
+    // Otherwise a TRUNCATE would name a partitioned table, although the publication sends its partitions.
+    publications.retain(|own| own.publication.is_via_root || !table.is_partitioned());
     let covers = |capture: &Capture| match &capture.scope {
         CaptureScope::Published => !publications.is_empty(),
         CaptureScope::AllTables => true,
