@@ -20,6 +20,7 @@ mod names;
 pub(crate) mod placement;
 mod precedence;
 mod privileges;
+pub(crate) mod publications;
 mod staleness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,6 +166,7 @@ impl<'a> Candidate<'a> {
                 draft.objects.extend(source.descriptor(*id).map(|object| (*id, object)));
             }
         }
+        publications::remove_memberships(&mut draft);
         let reused = dependencies::complete(&mut draft)?;
         privileges::check_objects(&draft, &reused)?;
 

@@ -15,7 +15,7 @@ use txn::Timestamp;
 
 use crate::job::JOB_KIND;
 use crate::job::state::RestorePayload;
-use crate::plan::{Plan, placement};
+use crate::plan::{Plan, placement, publications};
 use crate::request::{FLAGS, RestoreRequest, SKIP_LOCALITIES, Selection};
 use crate::select::select;
 use crate::surroundings;
@@ -124,6 +124,8 @@ pub fn prepare<'a>(
         let mut notices = crate::job::sequence_notices(&snapshot, &plan);
         notices.extend(plan.large_object_notice(&snapshot));
         plan.notices.extend(notices);
+        let restored = plan.tables.iter().map(|table| table.new.descriptor());
+        publications::warnings(&plan.catalog, restored).into_iter().for_each(|warning| session.activity.warn(warning));
 
         // The job may be paused before it starts.
         let lease = ReadLease::new(node, &payload.access, payload.first_id).await?;

@@ -65,7 +65,8 @@ impl Extras {
         let of_restored = needs.of_objects(objects, named, &|id| draft.existing(id).is_none());
         for id in needs.of_objects(objects, named, &follows) {
             let is_there = draft.ids.objects.contains_key(&id) || draft.ids.namesakes.contains_key(&id);
-            if is_there || (draft.source.schema_by_id(id).is_some() && !named.contains(&id)) {
+            let is_publication = draft.source.get::<sql_catalog::PublicationDescriptor>(id).is_some();
+            if is_there || is_publication || (draft.source.schema_by_id(id).is_some() && !named.contains(&id)) {
                 continue;
             }
 

@@ -264,6 +264,7 @@ fn superuser_feature(object: &Descriptor) -> Option<String> {
             Some("is not trusted".to_owned())
         }
         Descriptor::OperatorGroup(_) => Some("can be defined only by a superuser".to_owned()),
+        Descriptor::Publication(own) => own.needs_superuser().then(|| "includes tables of all roles".to_owned()),
         Descriptor::Cast(_) => Some("applies to all roles".to_owned()),
         Descriptor::Routine(routine) if routine.hints.is_leakproof => Some("is LEAKPROOF".to_owned()),
         Descriptor::Routine(routine) => restricted(&routine.settings),
