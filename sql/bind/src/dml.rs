@@ -21,6 +21,7 @@ mod insert;
 mod key_locks;
 mod merge;
 mod partition_key;
+mod replica_identity;
 mod returning;
 mod row_exprs;
 mod rules;

@@ -57,6 +57,7 @@ pub(super) static TABLE: LazyLock<Registry> = LazyLock::new(|| {
         crate::sql_json::register,
     ];
     let others = [
+        crate::publications::register,
         degrees::register,
         math::register,
         crate::random::register,

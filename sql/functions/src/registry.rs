@@ -96,6 +96,8 @@ pub(super) enum Implementation {
     Rows(Body<Rows>),
     Catalog(&'static pg_catalog::Definition),
     View(&'static pg_catalog::ViewFunction),
+    /// A set of rows with printed definitions.
+    PrintedRows(pg_catalog::PrintFunction),
 }
 
 /// What a function takes in one place.
@@ -224,6 +226,12 @@ impl Registry {
             self.add(function.name, args, result, Implementation::View(function)).stable().is_strict =
                 !function.takes_null;
         }
+    }
+
+    /// A function whose rows `sql-pg-catalog` computes.
+    pub fn printed_set(&mut self, name: &'static str, arg: PgType, function: pg_catalog::PrintFunction) {
+        let result = Ret::Columns(function.columns().unwrap_or_default());
+        self.add(name, vec![Arg::Is(arg)], result, Implementation::PrintedRows(function)).stable();
     }
 
     /// Says of all functions so far that they may run on a thread that serves clients.
@@ -392,13 +400,17 @@ impl Resolved {
 
     /// Whether it gives any number of values, by [`Resolved::rows`].
     pub fn returns_set(&self) -> bool {
-        matches!(self.overload.implementation, Implementation::Rows(_))
+        matches!(self.overload.implementation, Implementation::Rows(_) | Implementation::PrintedRows(_))
             || self.reads_view().is_some_and(|function| function.returns_set)
     }
 
     /// The definition that it prints, if it is a function such as `pg_get_viewdef`. Only the executor can call those.
     pub fn prints(&self) -> Option<pg_catalog::PrintFunction> {
-        if let Implementation::Catalog(function) = self.overload.implementation { function.prints() } else { None }
+        match self.overload.implementation {
+            Implementation::Catalog(function) => function.prints(),
+            Implementation::PrintedRows(function) => Some(function),
+            _ => None,
+        }
     }
 
     /// How it reads a system view, if it does. Only the executor can call those too.
@@ -426,7 +438,9 @@ impl Resolved {
             (Some(call), Implementation::Value(body)) => body(&call, arguments),
             (_, Implementation::Catalog(function)) => function.call(&context.to_owned(), arguments),
             (_, Implementation::View(_)) => Err(SqlError::unsupported(format!("{} in this context", self.name))),
-            (_, Implementation::Rows(_)) => Err(SqlError::internal("a set is taken for a value")),
+            (_, Implementation::Rows(_) | Implementation::PrintedRows(_)) => {
+                Err(SqlError::internal("a set is taken for a value"))
+            }
         }
     }
 
@@ -455,6 +469,7 @@ impl Resolved {
     pub fn rows(&self, context: FunctionContext<'_>, arguments: &[Datum]) -> Result<Rows, SqlError> {
         match (self.begin(context, arguments)?, self.overload.implementation) {
             (Some(call), Implementation::Rows(body)) => interrupt::guarded(|| body(&call, arguments)),
+            (_, Implementation::PrintedRows(_)) => Err(SqlError::unsupported(format!("{} in this context", self.name))),
             _ => Ok(elements(Datum::Null)),
         }
     }

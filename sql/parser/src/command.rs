@@ -159,6 +159,8 @@ fn of_object(statement: &ObjectStatement) -> String {
         ObjectStatement::AlterSequence { .. } => "ALTER SEQUENCE",
         ObjectStatement::EventTrigger(EventTriggerStatement::Create { .. }) => "CREATE EVENT TRIGGER",
         ObjectStatement::EventTrigger(EventTriggerStatement::SetFiring { .. }) => "ALTER EVENT TRIGGER",
+        ObjectStatement::Publication(crate::PublicationStatement::Create { .. }) => "CREATE PUBLICATION",
+        ObjectStatement::Publication(_) => "ALTER PUBLICATION",
         ObjectStatement::OperatorGroup(_, action) => match **action {
             crate::OperatorGroupAction::CreateFamily => "CREATE OPERATOR FAMILY",
             crate::OperatorGroupAction::CreateClass { .. } => "CREATE OPERATOR CLASS",

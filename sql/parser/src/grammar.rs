@@ -37,6 +37,7 @@ mod operator_group;
 mod partition;
 mod peers;
 mod plpgsql;
+mod publication;
 mod query;
 mod ranges;
 mod regions;

@@ -15,6 +15,7 @@ use crate::copy_statement::{CopySource, CopyStatement};
 use crate::cursor_statement::CursorStatement;
 use crate::dml::{Dml, Preparable};
 use crate::object_statement::{ObjectStatement, StatisticsStatement};
+use crate::publication_statement::PublicationStatement;
 use crate::session_statement::{Explain, Explained};
 use crate::statement::StatementKind;
 use crate::table_statement::{ExclusionConstraint, TableChange, TableElement, TableStatement};
@@ -48,6 +49,13 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
             if let ObjectStatement::Statistics(StatisticsStatement::Create { keys, .. }) = &**statement =>
         {
             measured(keys)
+        }
+        StatementKind::Object(statement)
+            if let ObjectStatement::Publication(
+                PublicationStatement::Create { members, .. } | PublicationStatement::ChangeMembers { members, .. },
+            ) = &**statement =>
+        {
+            members.tables.iter().try_fold(0, |most, table| Ok(most.max(measured(&table.filter)?)))
         }
         StatementKind::Backup(statement) => measured(&statement.as_of),
         StatementKind::Table(statement) => of_table_statement(statement),

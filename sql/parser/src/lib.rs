@@ -55,6 +55,7 @@ mod parse;
 mod partition_clause;
 pub mod plpgsql;
 mod properties;
+mod publication_statement;
 mod redact;
 mod region_statement;
 mod routine_statement;
@@ -100,6 +101,9 @@ pub use parse::{
 };
 pub use partition_clause::{BoundClause, DetachMode, LinkChange, PartitionByClause, TableBase};
 pub use properties::{Control, LogLevel, Properties, Right};
+pub use publication_statement::{
+    MemberAction, PublicationMembers, PublicationOption, PublicationStatement, PublicationTable,
+};
 pub use redact::{redact_secrets, redacted_statement};
 pub use region_statement::{LocalityClause, RegionChange, RegionClauses, RegionReport};
 pub use routine_statement::{Attribute, AttributeValue};

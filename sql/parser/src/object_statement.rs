@@ -39,6 +39,8 @@ pub enum ObjectStatement {
     RefreshCollationVersion(Ident),
     /// About event triggers.
     EventTrigger(crate::EventTriggerStatement),
+    /// About publications.
+    Publication(crate::PublicationStatement),
     /// About operator families and operator classes.
     OperatorGroup(crate::OperatorGroupName, Box<crate::OperatorGroupAction>),
     /// `ALTER LARGE OBJECT oid OWNER TO owner`.

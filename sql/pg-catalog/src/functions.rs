@@ -44,6 +44,13 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::InputIsValid => return Ok(Datum::Bool(input::error(context, arguments)?.is_none())),
         PrintFunction::InputError => return row(function, input::error_fields(input::error(context, arguments)?)),
         PrintFunction::TypeModifier => return input::type_modifier(context, &arguments[0]),
+        PrintFunction::PublicationTables | PrintFunction::TablesOfPublications => {
+            let rows = crate::rows::publication_tables(context, &arguments[0])?.into_iter();
+            return Ok(Datum::array(
+                PgType::Record,
+                rows.map(|values| row(function, values)).collect::<Result<_, _>>()?,
+            ));
+        }
         PrintFunction::Expression => checked_expression(context, arguments[0].as_str(), second, style)?,
         PrintFunction::Index => index(context, id, second, style),
         PrintFunction::Constraint => constraint::definition(context, id, style),

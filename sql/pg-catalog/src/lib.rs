@@ -5,7 +5,7 @@
 //!               ─▶ Printer   definitions as SQL ─▶ print: pg_get_viewdef, pg_get_indexdef, …
 //! ```
 //!
-//! Every table has PostgreSQL's columns. Tables for features that Meridian lacks (publications, foreign tables) are
+//! Every table has PostgreSQL's columns. Tables for features that Meridian lacks (such as foreign tables) are
 //! empty. OIDs are descriptor IDs, and PostgreSQL's own for built-in objects.
 //!
 //! Invariants: a row has exactly its table's columns, each NULL or of the column's type; the same catalog gives the

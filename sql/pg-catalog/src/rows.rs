@@ -20,6 +20,7 @@ mod jobs;
 mod locks;
 mod objects;
 mod operator_class;
+mod publication;
 mod relation;
 mod role_limits;
 mod roles;
@@ -39,6 +40,7 @@ pub use cluster::{pg_prepared_xacts, pg_stat_activity, pg_stat_gssapi, pg_stat_r
 pub use counters::ObjectCounts;
 pub use jobs::{pg_backup_proofs, pg_jobs, pg_stat_progress_create_index};
 pub use locks::pg_locks;
+pub(crate) use publication::publication_tables;
 pub use role_limits::pg_role_limits;
 pub use roles::acl;
 pub use subscription_status::{SubscriptionsMaker, subscriptions_view};
@@ -203,6 +205,10 @@ fn maker(table: &SystemTable) -> Option<Maker> {
         "pg_policies" => roles::pg_policies,
         "pg_proc" => routine::pg_proc,
         "pg_event_trigger" => event_trigger::pg_event_trigger,
+        "pg_publication" => publication::pg_publication,
+        "pg_publication_namespace" => publication::pg_publication_namespace,
+        "pg_publication_rel" => publication::pg_publication_rel,
+        "pg_publication_tables" => publication::pg_publication_tables,
         "pg_extension" => routine::pg_extension,
         "pg_available_extensions" => routine::pg_available_extensions,
         "pg_available_extension_versions" => routine::pg_available_extension_versions,

@@ -208,6 +208,7 @@ async fn run_object_statement(
             Box::pin(crate::types::schema_object::run(ddl, statement, *class, about)).await
         }
         ObjectStatement::EventTrigger(about) => Box::pin(crate::routines::event_trigger::run(ddl, about)).await,
+        ObjectStatement::Publication(about) => Box::pin(crate::publications::run(ddl, statement, about)).await,
         ObjectStatement::OperatorGroup(name, action) => Box::pin(operator_group::run(ddl, name, action)).await,
         ObjectStatement::SetLargeObjectOwner { id, owner } => {
             Box::pin(crate::objects::ownership::set_large_object_owner(ddl, *id, owner)).await

@@ -30,6 +30,7 @@ mod names;
 mod not_null;
 mod objects;
 mod placement;
+mod publications;
 mod routines;
 mod setting_value;
 mod state;

@@ -46,6 +46,8 @@ pub enum Site<'a> {
     PartitionBound(&'a ColumnDescriptor),
     /// An expression of CREATE STATISTICS.
     Statistics(&'a Arc<Table>),
+    /// The WHERE clause of a table in a publication.
+    RowFilter(&'a Arc<Table>),
     /// The USING clause of ALTER COLUMN TYPE, with the column as it will be.
     Transform(&'a Arc<Table>, &'a ColumnDescriptor),
 }
@@ -61,6 +63,7 @@ impl<'a> Site<'a> {
             Site::PartitionKey(_) => "partition key expression",
             Site::PartitionBound(_) => "partition bound",
             Site::Statistics(_) => "statistics expression",
+            Site::RowFilter(_) => "WHERE",
             Site::Transform(..) => "transform expression",
         }
     }
@@ -74,6 +77,7 @@ impl<'a> Site<'a> {
             | Site::IndexPredicate(table)
             | Site::PartitionKey(table)
             | Site::Statistics(table)
+            | Site::RowFilter(table)
             | Site::Transform(table, _) => Some(table),
         }
     }
@@ -84,6 +88,10 @@ impl<'a> Site<'a> {
     }
 
     fn not_immutable<T>(self) -> Result<T> {
+        if matches!(self, Site::RowFilter(_)) {
+            return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "invalid publication WHERE expression")
+                .detail("User-defined or built-in mutable functions are not allowed."));
+        }
         fail(code::INVALID_OBJECT_DEFINITION, format!("functions in {} must be marked IMMUTABLE", self.name()))
     }
 
@@ -95,6 +103,7 @@ impl<'a> Site<'a> {
                 | Site::IndexPredicate(_)
                 | Site::PartitionKey(_)
                 | Site::Statistics(_)
+                | Site::RowFilter(_)
         )
     }
 }
@@ -119,7 +128,7 @@ impl Binder<'_> {
         with_room(KEPT_LEVELS_MAX, || {
             self.exprs.is_defining = true;
             let (resolved, root) = self.resolve(|resolver| match site {
-                Site::Check(_) | Site::DomainCheck(_) | Site::IndexPredicate(_) => {
+                Site::Check(_) | Site::DomainCheck(_) | Site::IndexPredicate(_) | Site::RowFilter(_) => {
                     resolver.expression_as(expr, PgType::Bool)
                 }
                 Site::IndexExpression(_) | Site::Statistics(_) => Ok(resolver.typed_expression(expr)?.node),
@@ -152,6 +161,7 @@ impl Binder<'_> {
         let bound = match site {
             Site::Check(_) | Site::DomainCheck(_) => self.condition(tree, root, "CHECK")?,
             Site::IndexPredicate(_) => self.condition(tree, root, "WHERE")?,
+            Site::RowFilter(_) => self.condition(tree, root, "PUBLICATION WHERE")?,
             Site::IndexExpression(_) | Site::Statistics(_) => self.typed_expression(tree, root)?,
             _ => self.expression(tree, root)?,
         };

@@ -55,6 +55,8 @@ pub struct BoundRules {
     pub hierarchy: Option<Arc<Hierarchy>>,
     /// The keys of a partition's ancestors, each with the OID of the partition that it must select.
     pub partition_constraint: Vec<(BoundPartitionKey, u32)>,
+    /// The error of an UPDATE or a DELETE whose rows a publication could not identify.
+    pub identity_refusal: Option<SqlError>,
     command: Option<Command>,
 }
 
@@ -93,6 +95,7 @@ impl BoundRules {
             region_inputs: None,
             random_columns: Vec::new(),
             hierarchy: None,
+            identity_refusal: None,
             command: None,
             partition_constraint: Vec::new(),
         };
@@ -209,6 +212,7 @@ impl BoundRules {
         let mut rules =
             BoundRules { assigned: assigned.to_vec(), command: Some(command), ..Self::bind(table, context, |_| true)? };
         rules.bind_triggers(command, assigned, context)?;
+        rules.identity_refusal = super::replica_identity::refusal(table, command, context);
         for (position, column) in table.columns.iter().enumerate().filter(|(_, column)| column.not_null.not_valid) {
             let computed = rules.computed_on_read.iter().find(|(own, _)| *own == position).cloned();
             rules.required.push(computed.unwrap_or_else(|| (position, Expr::column(position, column.full_type()))));

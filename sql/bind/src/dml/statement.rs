@@ -11,7 +11,7 @@ use sql_parser::{Statement, StatementKind};
 use sql_types::Field;
 
 use super::bound::{BoundQuery, BoundWrite};
-use super::{change, destinations, insert, key_locks, merge};
+use super::{change, destinations, insert, key_locks, merge, replica_identity};
 use crate::binder::{Binder, Query, in_binding_order};
 use crate::tree::{RoutineCall, Traits};
 
@@ -197,5 +197,6 @@ fn bind_write(tree: &Tree, write: &Write, binder: &mut Binder<'_>) -> Result<Box
     bound.source.columns.extend_from_slice(&binder.exprs.columns[bound.source.columns.len()..]);
     destinations::use_for_changes(&bound, binder);
     key_locks::lock_related(&bound, binder);
+    replica_identity::check_descendants(&mut bound, binder);
     Ok(Box::new(bound))
 }

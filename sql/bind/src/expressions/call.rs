@@ -92,6 +92,10 @@ impl ExprBuilder<'_> {
         if is_session_function(name) {
             return self.session_call(name, args, true);
         }
+        if name == sql_functions::PUBLICATION_TABLES {
+            let names = args.into_iter().map(|arg| self.coerce(arg, PgType::TextArray)).collect::<Result<_>>()?;
+            return self.call(name, names);
+        }
         self.call_of(sql_functions::resolve_variadic(name, &types_of(&args))?, args)
     }
 

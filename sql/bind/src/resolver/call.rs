@@ -167,7 +167,16 @@ impl<'a> Resolver<'a> {
         self.plain_call(Call::new(Callee::Routine(id), syntax), Target::Function, args)
     }
 
-    fn plain_call(&mut self, call: Call, target: Target, mut args: Vec<Value>) -> Result<Value> {
+    fn plain_call(&mut self, mut call: Call, target: Target, mut args: Vec<Value>) -> Result<Value> {
+        // Since PostgreSQL 16 this function is variadic and has other columns. The tree records which form is meant.
+        if matches!(&call.callee, Callee::BuiltIn(name) if name == sql_functions::PUBLICATION_TABLES)
+            && self.context.session.settings.postgres_version() >= sql_context::PostgresVersion::V18
+            && !(call.is_variadic || args.is_empty())
+        {
+            args = vec![self.operation(NodeKind::Array, args)?];
+            call.is_variadic = true;
+        }
+
         let ty = match target {
             Target::Cast(ty) => return self.cast(args.remove(0), ty.into()),
             Target::Constructor(ty) => ty,

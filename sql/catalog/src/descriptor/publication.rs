@@ -16,6 +16,9 @@ pub struct PublicationDescriptor {
     /// OID.
     #[serde(rename = "id")]
     pub id: u32,
+    /// Rises with each change of its options or members.
+    #[serde(rename = "version")]
+    pub version: u64,
     /// Its database.
     #[serde(rename = "database_id")]
     pub database_id: u32,
@@ -93,7 +96,7 @@ visit_fields! {
     PublicationDescriptor {
         ids: [id: Own, database_id: Reference, owner: Role],
         nested: [schemas],
-        plain: [name, has_all_tables, actions, is_via_root, has_generated_columns, comment]
+        plain: [version, name, has_all_tables, actions, is_via_root, has_generated_columns, comment]
     }
     PublishedSchema { ids: [id: Own, schema_id: Reference], nested: [], plain: [] }
     PublishedTable { ids: [id: Own, publication_id: Reference], nested: [filter], plain: [columns] }
@@ -108,7 +111,7 @@ impl PublicationDescriptor {
         self.schemas.iter().any(|member| member.schema_id == schema_id)
     }
 
-    /// Whether it includes tables that it does not list. Only a superuser may own such a publication.
+    /// Whether it includes tables that it does not list. Only a superuser may create such a publication, or give it away.
     pub fn needs_superuser(&self) -> bool {
         self.has_all_tables || !self.schemas.is_empty()
     }

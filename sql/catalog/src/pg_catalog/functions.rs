@@ -89,13 +89,20 @@ pub enum PrintFunction {
     InputError,
     /// `to_regtypemod`.
     TypeModifier,
+    /// `pg_get_publication_tables` of one name. Like the next one it returns a set, which is computed as an array of rows.
+    PublicationTables,
+    /// `pg_get_publication_tables` of an array of names.
+    TablesOfPublications,
 }
 
 impl PrintFunction {
     /// The fields of its result, if that is a row.
     pub fn columns(self) -> Option<&'static [(&'static str, PgType)]> {
-        use PgType::{Int4, Oid, Text, TextArray};
+        use PgType::{Int2Vector, Int4, Oid, Text, TextArray};
+        const PUBLISHED: &[(&str, PgType)] = &[("pubid", Oid), ("relid", Oid), ("attrs", Int2Vector), ("qual", Text)];
         match self {
+            Self::PublicationTables => Some(&PUBLISHED[1..]),
+            Self::TablesOfPublications => Some(PUBLISHED),
             Self::Identity => Some(&[("type", Text), ("schema", Text), ("name", Text), ("identity", Text)]),
             Self::Address => Some(&[("type", Text), ("object_names", TextArray), ("object_args", TextArray)]),
             Self::ObjectByName => Some(&[("classid", Oid), ("objid", Oid), ("objsubid", Int4)]),

@@ -67,6 +67,11 @@ impl Catalog {
         all.filter(move |object| self.database_above(object.header().parent) == Some(database_id))
     }
 
+    /// Whether any database has an object of a type. REQUIRES: as [`Catalog::get`].
+    pub(super) fn has_any<T: Variant>(&self) -> bool {
+        self.unindexed.0.get(T::NAME).is_some_and(|objects| !objects.is_empty())
+    }
+
     /// The OID of the database that contains an object.
     pub fn database_of(&self, id: u32) -> Option<u32> {
         self.database_above(self.header(id)?.parent)

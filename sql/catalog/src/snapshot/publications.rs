@@ -2,11 +2,14 @@
 //!
 //! Source: PostgreSQL's manual, "CREATE PUBLICATION", "Row Filters" and "Column Lists".
 
-use sql_context::names::is_temporary_schema;
+use std::sync::Arc;
+
+use sql_context::names::{is_named, is_temporary_schema};
+use sql_error::{SqlError, code};
 
 use super::Catalog;
 use crate::definition::StoredDefinition;
-use crate::{ColumnDescriptor, PublicationDescriptor, RelationKind, TableDescriptor};
+use crate::{ColumnDescriptor, PublicationDescriptor, PublishedTable, RelationKind, Table, TableDescriptor};
 
 /// How one publication includes a table.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +39,27 @@ impl<'a> TablePublication<'a> {
 }
 
 impl Catalog {
+    /// Whether any database has a publication.
+    pub fn has_publications(&self) -> bool {
+        self.has_any::<PublicationDescriptor>()
+    }
+
+    /// The publication with this name in a database.
+    ///
+    /// # Errors
+    /// 42704.
+    pub fn publication_named(&self, database_id: u32, name: &str) -> Result<&PublicationDescriptor, SqlError> {
+        let found =
+            self.all::<PublicationDescriptor>(database_id).find(|publication| is_named(&publication.name, name));
+        found.ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("publication \"{name}\" does not exist")))
+    }
+
+    /// The tables that a publication lists, by OID, each with its membership.
+    pub fn listed_tables(&self, publication_id: u32) -> impl Iterator<Item = (&Arc<Table>, &PublishedTable)> {
+        let tables = self.referrers(publication_id).into_iter().filter_map(|id| self.table(id));
+        tables.filter_map(move |table| Some((table, table.membership_in(publication_id)?)))
+    }
+
     /// Whether a publication can include a table: it is a permanent, logged table that users can see.
     pub fn is_publishable(&self, table: &TableDescriptor) -> bool {
         let schema = self.schema_by_id(table.schema_id);
@@ -56,6 +80,15 @@ impl Catalog {
 
         let lineage = self.published_lineage(table);
         publications.filter_map(|publication| inclusion(publication, &lineage)).collect()
+    }
+
+    /// [`Catalog::publications_of`] for one publication of the table's database.
+    pub fn inclusion_in<'a>(
+        &'a self,
+        publication: &'a PublicationDescriptor,
+        table: &'a TableDescriptor,
+    ) -> Option<TablePublication<'a>> {
+        inclusion(publication, &self.published_lineage(table)).filter(|_| self.is_publishable(table))
     }
 
     /// A table and the partitioned tables above it, up to a pending detach.

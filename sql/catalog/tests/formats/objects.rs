@@ -170,6 +170,7 @@ fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {
 fn subscription(golden: &mut Golden) -> SubscriptionDescriptor {
     let subscription = SubscriptionDescriptor {
         id: 1,
+        version: 5,
         database_id: 2,
         name: "feed".into(),
         owner: 10,

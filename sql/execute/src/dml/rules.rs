@@ -129,11 +129,17 @@ impl Rules {
 
     /// The statement that they are for begins.
     pub(crate) async fn begin(&self, running: &Running, pending: &mut Pending) -> Result<(), SqlError> {
+        self.check_replica_identity()?;
         crate::row_lock::share_row_keys(running);
         match &self.triggers {
             Some(triggers) => Box::pin(triggers.begin(running, pending)).await,
             None => Ok(()),
         }
+    }
+
+    /// Fails if a publication forbids the command on this table.
+    pub(super) fn check_replica_identity(&self) -> Result<(), SqlError> {
+        self.plan.identity_refusal.clone().map_or(Ok(()), Err)
     }
 
     /// The statement has written its last row.

@@ -52,6 +52,12 @@ pub(super) async fn functions<'p>(
                 let args = run.eval_all(&call.args).await?;
                 Box::new(Box::pin(run.read_view(function, &args)).await?.into_iter().map(Ok))
             }
+            Op::Call(function) if let Some(printed) = function.prints().filter(|_| function.returns_set()) => {
+                let args = run.eval_all(&call.args).await?;
+                let context = run.running.with_current_settings().functions().to_owned();
+                let rows = sql_context::interrupt::guarded(|| sql_pg_catalog::print(printed, &context, &args))?;
+                Box::new(rows.into_elements().into_iter().map(Ok))
+            }
             Op::Call(function) if function.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
                 function.rows(run.running.with_current_settings().functions(), &args)?

@@ -23,6 +23,7 @@ const NAMED_KINDS: &[NamedKind] = &[
     NamedKind { words: "domain", is_qualified: true, actions: ALL_ACTIONS },
     NamedKind { words: "event trigger", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "extension", is_qualified: false, actions: &["set schema"] },
+    NamedKind { words: "publication", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "schema", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "subscription", is_qualified: false, actions: &["rename", "owner"] },
     NamedKind { words: "text search configuration", is_qualified: true, actions: ALL_ACTIONS },
@@ -32,13 +33,12 @@ const NAMED_KINDS: &[NamedKind] = &[
 
 /// The kinds of which users can create no object here, and whether their names may have a schema. DROP can still report
 /// that one does not exist.
-const ABSENT_KINDS: [(&str, bool); 10] = [
+const ABSENT_KINDS: [(&str, bool); 9] = [
     ("access method", false),
     ("conversion", true),
     ("foreign data wrapper", false),
     ("foreign table", true),
     ("language", false),
-    ("publication", false),
     ("server", false),
     ("tablespace", false),
     ("text search parser", true),

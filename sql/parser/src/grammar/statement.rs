@@ -13,7 +13,7 @@ use crate::{AccessStatement, ObjectStatement, RoutineStatement, StatisticsStatem
 const ABSENT_COMMANDS: [&str; 3] = ["import foreign schema", "load", "security label"];
 
 /// What PostgreSQL can create, alter or drop. Where Meridian has no rule for that, it is refused by name.
-const OBJECTS: [&str; 23] = [
+const OBJECTS: [&str; 22] = [
     "access method",
     "aggregate",
     "cast",
@@ -27,7 +27,6 @@ const OBJECTS: [&str; 23] = [
     "language",
     "materialized view",
     "operator",
-    "publication",
     "rule",
     "schema",
     "sequence",
@@ -139,6 +138,7 @@ impl Grammar<'_, '_> {
             "statistics" => self.create_statistics().map(statistics),
             "policy" => self.create_policy().map(access),
             "extension" => self.create_extension().map(routine),
+            "publication" => self.create_publication().map(object),
             "event" => self.create_event_trigger().map(object),
             _ => self.absent_object("CREATE "),
         }
@@ -173,6 +173,7 @@ impl Grammar<'_, '_> {
             "subscription" => self.alter_subscription().map(object),
             "statistics" => self.alter_statistics().map(statistics),
             "large" => self.alter_large_object().map(object),
+            "publication" => self.alter_publication().map(object),
             "event" => self.alter_event_trigger().map(object),
             _ => self.absent_object("ALTER "),
         }

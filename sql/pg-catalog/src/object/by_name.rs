@@ -61,6 +61,13 @@ impl Request<'_> {
                 let mut casts = Entry::all(self.context, "pg_cast", "castsource", source);
                 self.found("pg_cast", casts.find(|entry| entry.oid("casttarget") == target))
             }
+            "publication relation" => {
+                let table = self.context.object_oid(&dotted(self.names), PgType::Regclass)?;
+                self.publication_member("pg_publication_rel", ("prrelid", table))
+            }
+            "publication namespace" => {
+                self.publication_member("pg_publication_namespace", ("pnnspid", self.named("pg_namespace")?.id))
+            }
             "default acl" => self.default_privileges(),
             "operator of access method" => self.member("pg_amop", "amopfamily"),
             "function of access method" => self.member("pg_amproc", "amprocfamily"),
@@ -142,6 +149,16 @@ impl Request<'_> {
                 && [entry.oid("lefttype"), entry.oid("righttype")] == types
         });
         self.found(class, found)
+    }
+
+    /// The membership of a table or a schema, given as a column and an OID, in the publication that the argument names.
+    fn publication_member(&self, class: &'static str, (column, id): (&str, u32)) -> Result<ObjectId> {
+        let name = only(self.arguments, "argument")?;
+        let publication = self.context.catalog.publication_named(self.context.session.database_id, name)?;
+        self.found(
+            class,
+            Entry::all(self.context, class, column, id).find(|entry| entry.oid("pubid") == publication.id),
+        )
     }
 
     fn default_privileges(&self) -> Result<ObjectId> {

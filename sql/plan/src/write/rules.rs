@@ -63,6 +63,7 @@ impl RulesPlan {
             region_inputs: bound.region_inputs,
             random_columns: bound.random_columns,
             hierarchy: bound.hierarchy,
+            identity_refusal: bound.identity_refusal,
             ancestor_keys: PartitionKey::of_ancestors(bound.partition_constraint),
         })
     }

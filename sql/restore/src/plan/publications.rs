@@ -26,10 +26,7 @@ pub(super) fn remove_memberships(draft: &mut Draft<'_>) {
 }
 
 /// One warning for each publication that includes a table with restored rows.
-pub(crate) fn warnings<'a>(
-    catalog: &Catalog,
-    restored: impl Iterator<Item = &'a TableDescriptor>,
-) -> Vec<SqlError> {
+pub(crate) fn warnings<'a>(catalog: &Catalog, restored: impl Iterator<Item = &'a TableDescriptor>) -> Vec<SqlError> {
     let mut names = BTreeSet::new();
     for table in restored {
         names.extend(catalog.publications_of(table).iter().map(|own| own.publication.name.clone()));

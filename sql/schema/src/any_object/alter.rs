@@ -74,7 +74,7 @@ pub(super) async fn change_header(
 async fn rename(ddl: &mut Ddl<'_>, object: &mut Descriptor, name: String) -> Result<(), SqlError> {
     match (&*object, object.header().parent) {
         (Descriptor::Database(old), _) => database::prepare_rename(ddl, old, &name).await?,
-        (Descriptor::Type(_), _) | (_, Parent::Cluster) => {}
+        (Descriptor::Type(_) | Descriptor::Publication(_), _) | (_, Parent::Cluster) => {}
         (_, Parent::Database(_)) => require_on_database(ddl, Privileges::CREATE)?,
         (_, Parent::Schema(id)) => require_create(&ddl.context(), id)?,
     }

@@ -5,8 +5,8 @@
 use sql_catalog::LockMode;
 use sql_parser::ddl::TableConstraint;
 use sql_parser::{
-    AccessStatement, LinkChange, ObjectStatement, RoutineStatement, StatementKind, TableChange, TableStatement,
-    TuningChange,
+    AccessStatement, LinkChange, ObjectStatement, ObjectTarget, RoutineStatement, StatementKind, TableChange,
+    TableStatement, TuningChange,
 };
 use sqlparser::ast::{AlterTableOperation as Operation, ObjectType};
 
@@ -29,6 +29,10 @@ fn of_object_statement(statement: &ObjectStatement) -> LockMode {
     match statement {
         ObjectStatement::Access(AccessStatement::Privileges { .. }) => LockMode::AccessShare,
         ObjectStatement::Comment { .. } | ObjectStatement::RenameIndex { .. } | ObjectStatement::Statistics(_) => {
+            LockMode::ShareUpdateExclusive
+        }
+        ObjectStatement::Publication(_) => LockMode::ShareUpdateExclusive,
+        ObjectStatement::Drop { targets, .. } if matches!(targets[..], [ObjectTarget::Named("publication", _), ..]) => {
             LockMode::ShareUpdateExclusive
         }
         ObjectStatement::Routine(RoutineStatement::CreateTrigger(_)) => LockMode::ShareRowExclusive,

@@ -74,6 +74,8 @@ fn commands(
         {
             first.push(("CREATE SEQUENCE".to_owned(), object));
             last.push(("ALTER SEQUENCE".to_owned(), object));
+        } else if matches!(object.part, Part::PublishedTable(_) | Part::PublishedSchema(_)) {
+            main.push((tag.to_owned(), object));
         } else if is_creation && let Some(own_tag) = creation_tag(after, tag, object) {
             let object = if own_tag == "ALTER TABLE" { ObjectAddress::whole(object.descriptor) } else { object };
             main.push((own_tag, object));

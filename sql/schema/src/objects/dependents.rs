@@ -143,7 +143,7 @@ async fn remove(ddl: &mut Ddl<'_>, plan: &DropPlan) -> Result<(), SqlError> {
         if let Some(ty) = catalog.type_by_id(*id) {
             remove_type_parts(ddl, ty.pg_type(), parts).await?;
         } else if let Some(publication) = catalog.get::<PublicationDescriptor>(*id) {
-            let mut publication = publication.clone();
+            let mut publication = PublicationDescriptor { version: publication.version + 1, ..publication.clone() };
             publication.schemas.retain(|member| !parts.contains(&Part::PublishedSchema(member.id)));
             ddl.put_descriptor(Descriptor::Publication(publication)).await?;
         }

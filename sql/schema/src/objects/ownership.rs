@@ -8,8 +8,8 @@ use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
     Acl, CHECKPOINT_OID, CREATE_SUBSCRIPTION_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind,
-    PUBLIC, Parent, Privileges, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID, ROLES_WITHOUT_EFFECT, RoleDescriptor,
-    SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID, revoke,
+    PUBLIC, Parent, Privileges, PublicationDescriptor, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID,
+    ROLES_WITHOUT_EFFECT, RoleDescriptor, SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID, revoke,
 };
 use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
@@ -65,6 +65,9 @@ pub(crate) fn new_owner(ddl: &Ddl<'_>, owner: &Owner, schema_id: u32) -> Result<
 
 /// Checks that an object may go to a new owner, who must have been able to create it.
 pub(crate) fn require_may_own(ddl: &Ddl<'_>, object: Header<'_>, owner: u32) -> Result<(), SqlError> {
+    if let Some(publication) = ddl.catalog().get::<PublicationDescriptor>(object.id) {
+        return require_may_own_publication(ddl, publication, owner);
+    }
     if object.kind.needs_superuser && !ddl.catalog().enabled_roles(owner, 0).is_superuser {
         let hint = format!("The owner of this {} must be a superuser.", object.kind.word);
         return Err(SqlError::denied(format!("permission denied to change owner of {object}")).hint(hint));
@@ -74,6 +77,25 @@ pub(crate) fn require_may_own(ddl: &Ddl<'_>, object: Header<'_>, owner: u32) -> 
         Parent::Database(_) => require_on_database(ddl, Privileges::CREATE),
         Parent::Schema(id) => require_create_for(ddl, owner, id),
     }
+}
+
+/// A superuser may give any publication to any role.
+fn require_may_own_publication(ddl: &Ddl<'_>, publication: &PublicationDescriptor, owner: u32) -> Result<(), SqlError> {
+    let catalog = ddl.catalog();
+    let new = catalog.enabled_roles(owner, publication.database_id);
+    let database = catalog.database_by_id(publication.database_id).filter(|_| !ddl.roles().is_superuser);
+    let Some(database) = database else { return Ok(()) };
+
+    new.require(database.securable(), Privileges::CREATE)?;
+    if publication.needs_superuser() && !new.is_superuser {
+        let scope = if publication.has_all_tables { "ALL TABLES" } else { "TABLES IN SCHEMA" };
+        return Err(SqlError::denied(format!(
+            "permission denied to change owner of publication \"{}\"",
+            publication.name
+        ))
+        .hint(format!("The owner of a FOR {scope} publication must be a superuser.")));
+    }
+    Ok(())
 }
 
 fn require_create_for(ddl: &Ddl<'_>, id: u32, schema_id: u32) -> Result<(), SqlError> {

@@ -49,6 +49,7 @@ fn check_dependent(
         Part::Rule => "by a view or rule",
         Part::Trigger(_) => "in a trigger definition",
         Part::Policy(_) => "in a policy definition",
+        Part::PublishedTable(_) => "by a publication WHERE clause",
         Part::Default(id) if let Some(other) = table.column_by_id(id).filter(|_| is_own && id != column.id) => {
             let detail = format!("Column \"{}\" is used by generated column \"{}\".", column.name, other.name);
             return Err(refusal("by a generated column").detail(detail));

@@ -67,7 +67,7 @@ fn is_permanent_table(context: &Context, arguments: &[Datum]) -> Option<bool> {
     let Relation::Table(table) = context.relation(relation_argument(context, arguments, 0)?)? else {
         return Some(false);
     };
-    Some(!table.kind().has_query() && !table.is_unlogged && !context.catalog.is_temporary(table.schema_id))
+    Some(context.catalog.is_publishable(&table))
 }
 
 /// Bytes in the largest unit that leaves few digits, as PostgreSQL rounds them.

@@ -54,6 +54,7 @@ impl RowChange {
         let is_read = |position| !self.rules.unread.iter().any(|at| layout.positions.get(at) == Some(&position));
         let mut change = RowChange::in_table(self.rules.for_member(rules, layout, true), assignments, is_read);
         change.locks_assigned_keys |= self.locks_assigned_keys;
+        change.rules.check_replica_identity()?;
         Ok(change)
     }
 }
@@ -137,6 +138,7 @@ impl Members {
             let own = BoundChange::bind(table, None, running.functions())?.rules;
             Ok(named.rules.for_member(own, &MemberLayout::new(&self.hierarchy, table.id)?, false))
         })?;
+        rules.check_replica_identity()?;
 
         running.transaction.upgrade_locks(leaving.iter().map(|(row, _)| row.key.clone()).collect(), &[]).await?;
 

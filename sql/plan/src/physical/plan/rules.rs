@@ -52,6 +52,8 @@ pub struct RulesPlan {
     pub hierarchy: Option<Arc<Hierarchy>>,
     /// The keys of a partition's ancestors, each with the OID of the partition that it must select.
     pub ancestor_keys: Vec<(Arc<PartitionKey>, u32)>,
+    /// The error of an UPDATE or a DELETE whose rows a publication could not identify.
+    pub identity_refusal: Option<SqlError>,
 }
 
 /// A column that is computed from the others in its row.

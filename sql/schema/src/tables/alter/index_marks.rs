@@ -1,4 +1,4 @@
-//! REPLICA IDENTITY and CLUSTER ON. Both are validated and stored, so that dumps keep them, and have no effect.
+//! REPLICA IDENTITY and CLUSTER ON. The latter is only validated and stored, so that dumps keep it.
 
 use std::sync::Arc;
 

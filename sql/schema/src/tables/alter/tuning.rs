@@ -52,6 +52,11 @@ pub(super) fn with_persistence(
         let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
         return Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message));
     }
+    if is_unlogged && !table.publications.is_empty() {
+        let message = format!("cannot change table \"{}\" to unlogged because it is part of a publication", table.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .detail("Unlogged relations cannot be replicated."));
+    }
     Ok(TableDescriptor { is_unlogged, ..table.descriptor().clone() })
 }
 

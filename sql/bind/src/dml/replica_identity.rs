@@ -1,0 +1,89 @@
+//! Refuses the updates and deletions that a publication could not send, because consumers could not identify the row.
+//!
+//! The refusal is found when a statement is bound and raised when it runs, so such a statement can still be prepared.
+
+use sql_catalog::{ColumnDescriptor, Command, TableDescriptor, TablePublication};
+use sql_context::PostgresVersion;
+use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
+
+use super::bound::{BoundAction, BoundWrite, MergeAction};
+use crate::binder::Binder;
+
+/// The error for a command on a table, if its publications forbid it.
+pub(super) fn refusal(table: &TableDescriptor, command: Command, context: FunctionContext<'_>) -> Option<SqlError> {
+    let (verb, gerund, plural) = match command {
+        Command::Update if !table.is_partitioned() => ("update", "updating", "updates"),
+        Command::Delete if !table.is_partitioned() => ("delete from", "deleting from", "deletes"),
+        _ => return None,
+    };
+    let mut publications = context.catalog.publications_of(table);
+    publications.retain(|own| {
+        if command == Command::Update { own.publication.actions.update } else { own.publication.actions.delete }
+    });
+    if publications.is_empty() {
+        return None;
+    }
+
+    let key = table.identity_index().map(|index| index.declared_columns().iter().map(|part| part.column_id));
+    let identity: Vec<&ColumnDescriptor> = match key {
+        Some(ids) => ids.filter_map(|id| table.column_by_id(id)).collect(),
+        None => table.columns.iter().filter(|column| table.has_full_identity() && !column.hidden).collect(),
+    };
+
+    let message = format!("cannot {verb} table \"{}\"", table.name);
+    let checks_generated = context.session.settings.postgres_version() >= PostgresVersion::V18;
+    if let Some(detail) = publications.iter().find_map(|own| objection(own, table, &identity, checks_generated)) {
+        return Some(SqlError::new(code::INVALID_COLUMN_REFERENCE, message).detail(detail));
+    }
+
+    (identity.is_empty() && !table.has_full_identity()).then(|| {
+        let message = format!("{message} because it does not have a replica identity and publishes {plural}");
+        SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .hint(format!("To enable {gerund} the table, set REPLICA IDENTITY using ALTER TABLE."))
+    })
+}
+
+/// Makes a statement fail for any descendant that it may change, even if it finds no row there.
+pub(super) fn check_descendants(write: &mut BoundWrite, binder: &Binder<'_>) {
+    let changes = match &mut write.action {
+        BoundAction::Insert { .. } => return,
+        BoundAction::Change { change, .. } => vec![&mut **change],
+        BoundAction::Merge(actions) => Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
+            MergeAction::Insert(_) => None,
+            MergeAction::Change(change) => Some(change),
+        })),
+    };
+
+    for change in changes.into_iter().filter(|change| change.rules.hierarchy.is_some()) {
+        let command = if change.assignments.is_some() { Command::Update } else { Command::Delete };
+        if change.rules.identity_refusal.is_none() && binder.context.catalog.has_publications() {
+            let tables = binder.used_tree(&change.rules.table);
+            change.rules.identity_refusal =
+                tables.into_iter().find_map(|table| refusal(table, command, binder.context));
+        }
+    }
+}
+
+/// Why a publication's row filter or columns do not fit the replica identity. Columns of an ancestor match by name.
+fn objection(
+    included: &TablePublication<'_>,
+    table: &TableDescriptor,
+    identity: &[&ColumnDescriptor],
+    checks_generated: bool,
+) -> Option<&'static str> {
+    let is_in_identity = |id: &u32| {
+        included.relation.column_by_id(*id).is_some_and(|used| identity.iter().any(|own| own.name == used.name))
+    };
+    let is_sent = |own: &&ColumnDescriptor| included.columns().any(|sent| sent.name == own.name);
+
+    if included.filter.is_some_and(|filter| !filter.own_columns().iter().all(is_in_identity)) {
+        Some("Column used in the publication WHERE expression is not part of the replica identity.")
+    } else if included.column_list.is_some() && (table.has_full_identity() || !identity.iter().all(is_sent)) {
+        Some("Column list used by the publication does not cover the replica identity.")
+    } else if checks_generated && !identity.iter().filter(|own| !own.hidden).all(is_sent) {
+        Some("Replica identity must not contain unpublished generated columns.")
+    } else {
+        None
+    }
+}
