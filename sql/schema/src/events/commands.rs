@@ -12,7 +12,7 @@ use sql_catalog::pg_catalog::row_builder::{optional, text};
 use sql_catalog::{Catalog, RelationRef, Table};
 use sql_context::Row;
 use sql_parser::{
-    AccessStatement, ObjectClass, ObjectStatement, ObjectTarget, RoutineStatement, Statement, StatementKind,
+    AccessStatement, ObjectClass, ObjectStatement, ObjectTarget, PublicationStatement, RoutineStatement, Statement, StatementKind,
     StatisticsStatement, TableChange, TableStatement,
 };
 use sql_pg_catalog::{ObjectId, ObjectIdentity, identify};
@@ -43,6 +43,10 @@ pub(super) fn rows(
     created.sort_by_cached_key(|object| record.written.iter().position(|id| *id == object.descriptor));
     let commands = if tag == "REINDEX" {
         rebuilt_indexes(&before.catalog, &after.catalog, changed)
+    } else if let StatementKind::Object(about) = &**statement.kind
+        && matches!(&**about, ObjectStatement::Publication(PublicationStatement::ChangeMembers { .. }))
+    {
+        created.iter().map(|member| (tag.to_owned(), *member)).collect()
     } else {
         let subject =
             record.subject.or_else(|| named_object(before, &statement.kind)).or_else(|| first_written(record, before));
@@ -74,8 +78,6 @@ fn commands(
         {
             first.push(("CREATE SEQUENCE".to_owned(), object));
             last.push(("ALTER SEQUENCE".to_owned(), object));
-        } else if matches!(object.part, Part::PublishedTable(_) | Part::PublishedSchema(_)) {
-            main.push((tag.to_owned(), object));
         } else if is_creation && let Some(own_tag) = creation_tag(after, tag, object) {
             let object = if own_tag == "ALTER TABLE" { ObjectAddress::whole(object.descriptor) } else { object };
             main.push((own_tag, object));
