@@ -19,7 +19,6 @@ CREATE COLLATION coll FROM "C";
 CREATE MATERIALIZED VIEW mv AS SELECT 1 AS x;
 REFRESH MATERIALIZED VIEW mv;
 CREATE POLICY pol ON rt USING (true);
--- refused: users cannot define such objects
 CREATE PUBLICATION pub;
 CREATE STATISTICS st ON id, n FROM rt;
 CREATE OPERATOR === (leftarg = int, rightarg = int, procedure = int4eq);

@@ -90,3 +90,6 @@ INSERT INTO guarded.notes (id) VALUES (uuid_nil());
 CREATE TABLE guarded.places (city text, zip int);
 CREATE STATISTICS guarded.city_zip (mcv, ndistinct) ON zip, city FROM guarded.places;
 COMMENT ON STATISTICS guarded.city_zip IS 'a zip code lies in one city';
+CREATE PUBLICATION places FOR TABLE guarded.places (zip) WHERE (zip > 0 AND city <> '') WITH (publish = 'insert');
+CREATE PUBLICATION guarded FOR TABLES IN SCHEMA guarded WITH (publish = 'insert, truncate', publish_via_partition_root);
+COMMENT ON PUBLICATION places IS 'Where.';

@@ -63,6 +63,7 @@ const GATED_BY_6: &[&str] = &[
      CREATE TABLE endless_spans PARTITION OF spans FOR VALUES IN ('infinity')",
     "CREATE TYPE timed AS (span interval); CREATE VIEW endless_field AS SELECT '(infinity)'::timed AS field",
     "CREATE OPERATOR FAMILY gated USING hash",
+    "CREATE PUBLICATION gated FOR TABLE s1.items WITH (publish = 'insert')",
     "CREATE TABLE compressed (body text COMPRESSION lz4)",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",

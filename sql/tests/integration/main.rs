@@ -41,6 +41,7 @@ mod memory;
 mod object_locks;
 mod online_changes;
 mod protection;
+mod publications;
 mod queries_as_views;
 mod released_programs;
 mod rewrites;

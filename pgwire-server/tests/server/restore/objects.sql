@@ -55,3 +55,5 @@ COMMENT ON TRIGGER noted ON customer IS 'trigger'
 COMMENT ON POLICY own ON app.orders IS 'policy'
 COMMENT ON STATISTICS customer_stats IS 'statistics'
 COMMENT ON TYPE mood IS 'type'
+CREATE PUBLICATION listed FOR TABLE customer (id, name) WHERE (id > 1) WITH (publish = 'insert')
+CREATE PUBLICATION by_schema FOR TABLES IN SCHEMA app WITH (publish = 'insert')

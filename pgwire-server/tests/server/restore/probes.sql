@@ -34,6 +34,7 @@ TABLE totals
 SET LOCAL ROLE bob
 SELECT id FROM app.orders
 ROLLBACK
+SELECT * FROM pg_publication_tables ORDER BY 1, 2, 3
 CHECK TABLE customer
 CHECK TABLE app.orders
 CHECK TABLE watched

@@ -12,8 +12,8 @@ use sql_catalog::pg_catalog::row_builder::{optional, text};
 use sql_catalog::{Catalog, RelationRef, Table};
 use sql_context::Row;
 use sql_parser::{
-    AccessStatement, ObjectClass, ObjectStatement, ObjectTarget, PublicationStatement, RoutineStatement, Statement, StatementKind,
-    StatisticsStatement, TableChange, TableStatement,
+    AccessStatement, ObjectClass, ObjectStatement, ObjectTarget, PublicationStatement, RoutineStatement, Statement,
+    StatementKind, StatisticsStatement, TableChange, TableStatement,
 };
 use sql_pg_catalog::{ObjectId, ObjectIdentity, identify};
 use sql_types::Datum;
