@@ -15,6 +15,7 @@ mod health;
 mod log_in;
 mod long_keys;
 mod manual;
+mod migrate;
 mod object_stores;
 mod operator_errors;
 mod optimizer;
