@@ -37,6 +37,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
     migration.require_unchanged().await?;
     let tables = smallest_first(migration).await?;
 
+    migration.forget_verified_tables().await?;
     migration.advance(Step::Switching).await?;
     let mut sequences = prepare(migration, &tables).await?;
     let fingerprint = inventory::fingerprint(&mut migration.standby.session).await?;
@@ -62,29 +63,31 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
         started.elapsed().as_secs_f64(),
         tables.len()
     );
-    reverse(migration).await
+
+    reverse(migration).await?;
+    fence::remove(&mut migration.primary).await
 }
 
 /// Undoes or completes what an interrupted command has left half done.
 pub(crate) async fn recover(migration: &mut Migration) -> Result<()> {
     match migration.state.step {
-        Step::Aligning => replication::resume(migration).await,
+        Step::Aligning => replication::resume(migration).await?,
         Step::Switching => {
             let name = migration.state.replication_name();
             fence::open(&mut migration.primary).await?;
             replication::remove(&mut migration.standby, &mut migration.primary, &name).await?;
             replication::set_enabled(&mut migration.standby, &name, true).await?;
-            fence::remove(&mut migration.primary).await?;
             migration.advance(Step::Follow).await?;
             println!("Undid an unfinished switch. The {} accepts writes.", migration.primary.side());
-            Ok(())
         }
         Step::Admitting => {
             admit(migration).await?;
-            reverse(migration).await
+            reverse(migration).await?;
         }
-        _ => Ok(()),
+        Step::Follow => {}
+        _ => return Ok(()),
     }
+    fence::remove(&mut migration.primary).await
 }
 
 /// Ends replication, and removes the command's objects from the primary. The standby is out of date from now on, and so
@@ -171,8 +174,6 @@ async fn reverse(migration: &mut Migration) -> Result<()> {
         replication::create_slot(&mut migration.primary, &name).await?;
     }
     replication::set_enabled(&mut migration.standby, &name, true).await?;
-
-    fence::remove(&mut migration.primary).await?;
     migration.advance(Step::Follow).await
 }
 

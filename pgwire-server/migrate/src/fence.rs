@@ -88,7 +88,12 @@ pub(crate) async fn open(server: &mut Server) -> Result<()> {
 /// Drops the triggers of an open fence, which would slow the application down.
 pub(crate) async fn remove(server: &mut Server) -> Result<()> {
     for table in inventory::relations(&mut server.session, HAS_TRIGGER).await? {
-        alter_table(&mut server.session, &table, &format!("DROP TRIGGER meridian_migration ON {table}")).await?;
+        match alter_table(&mut server.session, &table, &format!("DROP TRIGGER meridian_migration ON {table}")).await {
+            Err(error) if sqlstate(&error) == "55P03" => {
+                eprintln!("Leaving a harmless trigger for the next run: {error:#}")
+            }
+            result => result?,
+        }
     }
     Ok(())
 }

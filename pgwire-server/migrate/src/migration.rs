@@ -38,6 +38,11 @@ impl Migration {
         self.save().await
     }
 
+    /// Makes the next verification compare all tables.
+    pub async fn forget_verified_tables(&mut self) -> Result<()> {
+        self.server(Side::Source).session.execute("DELETE FROM meridian_migration.verified").await
+    }
+
     pub async fn require_unchanged(&mut self) -> Result<()> {
         self.state.require_unchanged(&mut self.primary).await
     }
@@ -82,7 +87,7 @@ impl Migration {
         fence::extend(&mut self.standby).await?;
         self.state.fingerprint = inventory::fingerprint(&mut self.primary.session).await?;
         self.state.verification = Verification::NotRun;
-        self.server(Side::Source).session.execute("DELETE FROM meridian_migration.verified").await?;
+        self.forget_verified_tables().await?;
         self.save().await
     }
 }

@@ -61,7 +61,7 @@ pub(crate) async fn while_running(migration: &mut Migration) -> Result<()> {
     }
     migration.require_unchanged().await?;
     record(migration, Verification::Equal).await?;
-    migration.server(Side::Source).session.execute("DELETE FROM meridian_migration.verified").await?;
+    migration.forget_verified_tables().await?;
     println!("Verified {}: the source and the target are equal.", counted(total, "table"));
     Ok(())
 }
@@ -85,8 +85,6 @@ pub(crate) async fn while_fenced(
             Ok(true) => {}
             Ok(false) => {
                 record(migration, Verification::Different).await?;
-                let forget = "DELETE FROM meridian_migration.verified";
-                migration.server(Side::Source).session.execute(forget).await?;
                 bail!("table {} differs: run meridian migrate without an action to see how", table.label);
             }
             Err(error) if limit.is_some() && sqlstate(&error) == "57014" => return Ok(compared),

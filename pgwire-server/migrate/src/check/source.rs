@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::session::sqlstate;
 
 /// The copy has a temporary slot beside the subscription's, and a connection for it and for each of its four workers.
-const OBSTACLES: [&str; 11] = [
+const OBSTACLES: [&str; 12] = [
     "SELECT 'the source is a standby', 'Name its primary in --from.' WHERE pg_is_in_recovery()",
     "SELECT format('wal_level is %s', setting), 'ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL.'
     FROM pg_settings WHERE name = 'wal_level' AND setting <> 'logical'",
@@ -40,6 +40,10 @@ const OBSTACLES: [&str; 11] = [
         format('ALTER DATABASE %I RESET default_transaction_read_only; Set it for roles instead.', datname)
     FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) AS setting
     WHERE datname = current_database() AND setrole = 0 AND starts_with(setting, 'default_transaction_read_only=')",
+    "SELECT format('%s has session_replication_role = replica as a default, and so would pass the fence',
+            CASE setrole WHEN 0 THEN 'the database' ELSE 'role ' || setrole::regrole END), 'RESET that setting.'
+    FROM pg_db_role_setting, unnest(setconfig) AS setting WHERE lower(setting) = 'session_replication_role=replica'
+    AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))",
     "SELECT DISTINCT format('table %s is partitioned by the hash of an enum or of a nondeterministic collation, which puts '
         'rows into other partitions on another server', label), 'Partition it by another key.'
     FROM relations r JOIN pg_partitioned_table ON partrelid = r.oid WHERE partstrat = 'h' AND (
