@@ -51,6 +51,7 @@ const GATED_BY_6: &[&str] = &[
     "GRANT MAINTAIN ON s1.items TO pg_monitor",
     "ALTER ROLE root SET postgresql_version = 15",
     "SELECT lo_create(0)",
+    "CREATE SUBSCRIPTION gated CONNECTION '' PUBLICATION p WITH (connect = false)",
     "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
     "BACKUP TABLE s1.items INTO 'nodelocal://1/proven' WITH verify_restore",
     "CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int);

@@ -56,6 +56,7 @@ mod slot_functions;
 mod snapshot_moves;
 mod statement_help;
 mod statistics;
+mod subscription_definitions;
 #[path = "../support/mod.rs"]
 mod support;
 mod templates;

@@ -1,7 +1,6 @@
 //! CREATE SUBSCRIPTION.
 
-use kv_types::version::Feature;
-use sql_catalog::{Descriptor, Privileges, SubscriptionDescriptor, SubscriptionOptions};
+use sql_catalog::{Descriptor, LOGICAL_REPLICATION, Privileges, SubscriptionDescriptor, SubscriptionOptions};
 use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
 use sqlparser::ast::Ident;
@@ -10,8 +9,6 @@ use super::options::{self, Options};
 use super::publisher;
 use super::rights::{require_to_change, require_to_connect};
 use crate::context::Ddl;
-
-const LOGICAL_REPLICATION: Feature = Feature::v6("logical replication");
 
 pub(super) async fn run(
     ddl: &mut Ddl<'_>,
