@@ -92,7 +92,8 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
 
 fn may_have_secret(lower: &str) -> bool {
     lower.contains("://")
-        || ((lower.contains("external") || lower.contains("subscription")) && lower.contains("connection"))
+        || (lower.contains("external") && lower.contains("connection"))
+        || (lower.contains("subscription") && lower.contains(['\'', '$']))
         || keyword_ends(lower).next().is_some()
 }
 

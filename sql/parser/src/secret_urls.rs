@@ -23,7 +23,11 @@ pub(crate) fn connection_start(lower: &str) -> Option<usize> {
     let mut external = lower.match_indices("external").filter_map(after_verb);
     let external = external.find_map(|rest| rest.trim_start().strip_prefix("connection"));
     let subscription = lower.match_indices("subscription").find_map(after_verb);
-    let subscription = subscription.and_then(|rest| Some(rest.split_once("connection")?.1));
+    // The keyword before the string may be missing.
+    let subscription = subscription.and_then(|rest| {
+        let keyword_end = rest.find("connection").map(|at| at + "connection".len());
+        Some(&rest[keyword_end.into_iter().chain(rest.find('\'')).min()?..])
+    });
     external.into_iter().chain(subscription).map(|rest| lower.len() - rest.len()).min()
 }
 

@@ -28,6 +28,7 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "CREATE SUBSCRIPTION s CONNECTION 'postgresql:/ann:zzz@host/db' PUBLICATION p",
         "ALTER SUBSCRIPTION \"s\" CONNECTION 'host=a pasword=zzz'",
         "DO $$ BEGIN ALTER SUBSCRIPTION s CONNECTION 'zzz'; END $$",
+        "CREATE SUBSCRIPTION s 'postgresql:/ann:zzz@host/db' PUBLICATION p",
         "BAKCUP INTO 'daily' WITH encryption_passphrase = zzz",
     ] {
         for end in (0..=text.len()).filter(|end| text.is_char_boundary(*end)) {
