@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sql_catalog::{Catalog, Descriptor, TableDescriptor};
+use sql_catalog::{CaptureScope, Catalog, CatalogObject, Descriptor, TableDescriptor};
 use sql_error::{SqlError, code};
 
 use super::draft::Draft;
@@ -25,16 +25,21 @@ pub(super) fn remove_memberships(draft: &mut Draft<'_>) {
     }
 }
 
-/// One warning for each publication that includes a table with restored rows.
+/// One warning for each publication, and each slot of all tables, that includes a table with restored rows.
 pub(crate) fn warnings<'a>(catalog: &Catalog, restored: impl Iterator<Item = &'a TableDescriptor>) -> Vec<SqlError> {
-    let mut names = BTreeSet::new();
-    for table in restored {
-        names.extend(catalog.publications_of(table).iter().map(|own| own.publication.name.clone()));
+    let mut senders = BTreeSet::new();
+    for table in restored.filter(|table| catalog.is_publishable(table)) {
+        senders.extend(catalog.publications_of(table).iter().map(|own| own.publication.header().to_string()));
+
+        let database = catalog.database_of(table.id).and_then(|id| catalog.database_by_id(id));
+        let captures = database.into_iter().flat_map(|database| &database.captures);
+        let of_all = captures.filter(|capture| capture.scope == CaptureScope::AllTables);
+        senders.extend(of_all.map(|capture| format!("replication slot \"{}\"", capture.slot)));
     }
 
-    let warning = |name| {
-        SqlError::new(code::WARNING, format!("publication \"{name}\" does not send the restored rows"))
+    let warning = |sender| {
+        SqlError::new(code::WARNING, format!("{sender} does not send the restored rows"))
             .hint("Its consumers need a new copy of the restored tables.")
     };
-    names.into_iter().map(warning).collect()
+    senders.into_iter().map(warning).collect()
 }
