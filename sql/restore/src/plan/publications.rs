@@ -6,7 +6,7 @@ use sql_catalog::{CaptureScope, Catalog, CatalogObject, Descriptor, TableDescrip
 use sql_error::{SqlError, code};
 
 use super::draft::Draft;
-use crate::request::Selection;
+use crate::request::{REHEARSAL, Selection};
 
 /// Takes single tables out of the publications that listed them. An existing publication of the same name may have
 /// another owner and other options by now.
@@ -17,7 +17,8 @@ pub(super) fn remove_memberships(draft: &mut Draft<'_>) {
 
     for object in draft.objects.values_mut() {
         let Descriptor::Table(table) = object else { continue };
-        for member in std::mem::take(&mut table.publications) {
+        let members = std::mem::take(&mut table.publications);
+        for member in members.iter().filter(|_| !draft.request.has(REHEARSAL)) {
             let publication = draft.source.header(member.publication_id);
             let publication = publication.map_or_else(|| "its publication".to_owned(), |own| own.to_string());
             draft.notices.push(format!("table \"{}\" is not added to {publication} again", table.name));
