@@ -44,8 +44,13 @@ pub(super) fn refusal(table: &TableDescriptor, command: Command, context: Functi
     })
 }
 
-/// Makes a statement fail for any descendant that it may change, even if it finds no row there.
+/// Makes a statement fail for any descendant that it may change, even if it finds no row there. Parameters may rule
+/// descendants out, so with those each is checked only when it is written.
 pub(super) fn check_descendants(write: &mut BoundWrite, binder: &Binder<'_>) {
+    if !binder.context.catalog.has_publications() || !binder.exprs.params.is_empty() {
+        return;
+    }
+
     let changes = match &mut write.action {
         BoundAction::Insert { .. } => return,
         BoundAction::Change { change, .. } => vec![&mut **change],
@@ -57,7 +62,7 @@ pub(super) fn check_descendants(write: &mut BoundWrite, binder: &Binder<'_>) {
 
     for change in changes.into_iter().filter(|change| change.rules.hierarchy.is_some()) {
         let command = if change.assignments.is_some() { Command::Update } else { Command::Delete };
-        if change.rules.identity_refusal.is_none() && binder.context.catalog.has_publications() {
+        if change.rules.identity_refusal.is_none() {
             let tables = binder.used_tree(&change.rules.table);
             change.rules.identity_refusal =
                 tables.into_iter().find_map(|table| refusal(table, command, binder.context));
@@ -75,9 +80,14 @@ fn objection(
     let is_in_identity = |id: &u32| {
         included.relation.column_by_id(*id).is_some_and(|used| identity.iter().any(|own| own.name == used.name))
     };
+    // A VIRTUAL column stands for its inputs.
+    let is_covered = |id: &u32| match included.relation.column_by_id(*id).and_then(ColumnDescriptor::read_expression) {
+        Some(expression) => expression.own_columns().iter().all(is_in_identity),
+        None => is_in_identity(id),
+    };
     let is_sent = |own: &&ColumnDescriptor| included.columns().any(|sent| sent.name == own.name);
 
-    if included.filter.is_some_and(|filter| !filter.own_columns().iter().all(is_in_identity)) {
+    if included.filter.is_some_and(|filter| !filter.own_columns().iter().all(is_covered)) {
         Some("Column used in the publication WHERE expression is not part of the replica identity.")
     } else if included.column_list.is_some() && (table.has_full_identity() || !identity.iter().all(is_sent)) {
         Some("Column list used by the publication does not cover the replica identity.")

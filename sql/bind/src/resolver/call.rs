@@ -173,7 +173,8 @@ impl<'a> Resolver<'a> {
             && self.context.session.settings.postgres_version() >= sql_context::PostgresVersion::V18
             && !(call.is_variadic || args.is_empty())
         {
-            args = vec![self.operation(NodeKind::Array, args)?];
+            args =
+                vec![self.add(NodeKind::Array, args, PgType::Unknown, |exprs, _, _, names| exprs.array(names, None))?];
             call.is_variadic = true;
         }
 

@@ -2,7 +2,7 @@
 
 use sql_bind::normalize;
 use sql_catalog::{PublicationDescriptor, PublishedSchema};
-use sql_context::names::{is_temporary_schema, unaliased_schema};
+use sql_context::names::is_temporary_schema;
 use sql_error::{SqlError, code};
 use sql_parser::MemberAction;
 use sqlparser::ast::Ident;
@@ -54,17 +54,16 @@ pub(super) async fn change(
 
 /// The OID and the name of a schema that can be published. No name stands for `CURRENT_SCHEMA`.
 fn resolve(ddl: &Ddl<'_>, name: Option<&Ident>) -> Result<(u32, String), SqlError> {
-    let view = ddl.view();
     let name = match name {
         Some(name) => normalize(name),
-        None => ddl.catalog().explicit_path(&view).into_iter().next().ok_or_else(|| {
+        None => ddl.catalog().explicit_path(&ddl.view()).into_iter().next().ok_or_else(|| {
             SqlError::new(code::INVALID_SCHEMA_NAME, "no schema has been selected for CURRENT_SCHEMA")
         })?,
     };
 
-    let kind = match unaliased_schema(&name, &view.search_path) {
+    let kind = match name.as_str() {
         "pg_catalog" | "information_schema" | "pg_toast" => "system",
-        real if is_temporary_schema(real) => "temporary",
+        _ if is_temporary_schema(&name) => "temporary",
         _ => return Ok((schema_named(ddl, &name)?.id, name)),
     };
     Err(SqlError::new(code::INVALID_PARAMETER_VALUE, format!("cannot add schema \"{name}\" to publication"))
