@@ -1,6 +1,7 @@
 //! Dispatches the [built-in functions](SessionFunction) that the session executes, and the system tables that it serves.
 
-use sql_catalog::pg_catalog::{SessionFunction, SystemTable};
+use sql_catalog::pg_catalog::{BuiltInFunction, SessionFunction, SystemTable};
+use sql_catalog::{BuiltIn, Privileges};
 use sql_error::SqlError;
 use sql_execute::KeptRows;
 use sql_types::Datum;
@@ -14,6 +15,7 @@ pub(super) async fn call(
     args: &[Datum],
 ) -> Result<KeptRows, SqlError> {
     session.handle().await?.transaction.require_sequential()?;
+    require_execute(session, function.name())?;
 
     let mut rows = KeptRows::new(&session.memory);
     match function {
@@ -27,6 +29,19 @@ pub(super) async fn call(
         SessionFunction::Slot(function) => Box::pin(slots::call(session, function, args, &mut rows)).await?,
     }
     Ok(rows)
+}
+
+/// The binder checks only privileges that someone has changed, so this checks the functions that PUBLIC starts without.
+fn require_execute(session: &Session, name: &str) -> Result<(), SqlError> {
+    if !BuiltIn::is_restricted_function(name) {
+        return Ok(());
+    }
+
+    let function = match BuiltInFunction::named(name).first() {
+        Some(listed) => BuiltIn::Function(listed.id),
+        None => BuiltIn::UnlistedFunction(name.to_owned()),
+    };
+    session.catalog().require_on_built_in(&session.roles(), &function, Privileges::EXECUTE)
 }
 
 /// The rows of a table that [the session serves](SystemTable::is_served_by_session).
