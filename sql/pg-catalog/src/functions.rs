@@ -45,11 +45,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         PrintFunction::InputError => return row(function, input::error_fields(input::error(context, arguments)?)),
         PrintFunction::TypeModifier => return input::type_modifier(context, &arguments[0]),
         PrintFunction::PublicationTables | PrintFunction::TablesOfPublications => {
-            let rows = crate::rows::publication_tables(context, &arguments[0])?.into_iter();
-            return Ok(Datum::array(
-                PgType::Record,
-                rows.map(|values| row(function, values)).collect::<Result<_, _>>()?,
-            ));
+            return set(function, crate::rows::publication_tables(context, &arguments[0])?);
         }
         PrintFunction::Expression => checked_expression(context, arguments[0].as_str(), second, style)?,
         PrintFunction::Index => index(context, id, second, style),
@@ -115,6 +111,12 @@ fn checked_expression(
 fn row(function: PrintFunction, values: Vec<Datum>) -> Result<Datum, SqlError> {
     let field = |(name, ty): &(&str, PgType)| Field { name: (*name).to_owned(), ty: (*ty).into() };
     Datum::record(function.columns().unwrap_or_default().iter().map(field).collect(), values)
+}
+
+/// The result of a function that returns a set, as an array of its rows.
+fn set(function: PrintFunction, rows: Vec<Vec<Datum>>) -> Result<Datum, SqlError> {
+    let rows = rows.into_iter().map(|values| row(function, values)).collect::<Result<_, _>>()?;
+    Ok(Datum::array(PgType::Record, rows))
 }
 
 /// The only rules are those of views, which have their view's OID.

@@ -7,9 +7,6 @@ use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 
-use super::bound::{BoundAction, BoundWrite, MergeAction};
-use crate::binder::Binder;
-
 /// The error for a command on a table, if its publications forbid it.
 pub(super) fn refusal(table: &TableDescriptor, command: Command, context: FunctionContext<'_>) -> Option<SqlError> {
     let (verb, gerund, plural) = match command {
@@ -42,32 +39,6 @@ pub(super) fn refusal(table: &TableDescriptor, command: Command, context: Functi
         SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .hint(format!("To enable {gerund} the table, set REPLICA IDENTITY using ALTER TABLE."))
     })
-}
-
-/// Makes a statement fail for any descendant that it may change, even if it finds no row there. Parameters may rule
-/// descendants out, so with those each is checked only when it is written.
-pub(super) fn check_descendants(write: &mut BoundWrite, binder: &Binder<'_>) {
-    if !binder.context.catalog.has_publications() || !binder.exprs.params.is_empty() {
-        return;
-    }
-
-    let changes = match &mut write.action {
-        BoundAction::Insert { .. } => return,
-        BoundAction::Change { change, .. } => vec![&mut **change],
-        BoundAction::Merge(actions) => Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
-            MergeAction::Insert(_) => None,
-            MergeAction::Change(change) => Some(change),
-        })),
-    };
-
-    for change in changes.into_iter().filter(|change| change.rules.hierarchy.is_some()) {
-        let command = if change.assignments.is_some() { Command::Update } else { Command::Delete };
-        if change.rules.identity_refusal.is_none() {
-            let tables = binder.used_tree(&change.rules.table);
-            change.rules.identity_refusal =
-                tables.into_iter().find_map(|table| refusal(table, command, binder.context));
-        }
-    }
 }
 
 /// Why a publication's row filter or columns do not fit the replica identity. Columns of an ancestor match by name.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_catalog::Command;
 use sql_catalog::definition::{self as def, Body, Definition, Part, QueryId, Tree, Write, WriteAction};
 use sql_context::Column;
 use sql_error::SqlError;
@@ -10,7 +11,7 @@ use sql_parser::dml::Dml;
 use sql_parser::{Statement, StatementKind};
 use sql_types::Field;
 
-use super::bound::{BoundQuery, BoundWrite};
+use super::bound::{BoundAction, BoundQuery, BoundWrite, MergeAction};
 use super::{change, destinations, insert, key_locks, merge, replica_identity};
 use crate::binder::{Binder, Query, in_binding_order};
 use crate::tree::{RoutineCall, Traits};
@@ -197,6 +198,32 @@ fn bind_write(tree: &Tree, write: &Write, binder: &mut Binder<'_>) -> Result<Box
     bound.source.columns.extend_from_slice(&binder.exprs.columns[bound.source.columns.len()..]);
     destinations::use_for_changes(&bound, binder);
     key_locks::lock_related(&bound, binder);
-    replica_identity::check_descendants(&mut bound, binder);
+    check_descendant_identities(&mut bound, binder);
     Ok(Box::new(bound))
+}
+
+/// Makes a statement fail if a descendant lacks the replica identity that it needs, even if no row is found there.
+/// Parameters may rule descendants out, so with those each is checked only when it is written.
+fn check_descendant_identities(write: &mut BoundWrite, binder: &Binder<'_>) {
+    if !binder.context.catalog.has_publications() || !binder.exprs.params.is_empty() {
+        return;
+    }
+
+    let changes = match &mut write.action {
+        BoundAction::Insert { .. } => return,
+        BoundAction::Change { change, .. } => vec![&mut **change],
+        BoundAction::Merge(actions) => Vec::from_iter(actions.iter_mut().filter_map(|(action, _)| match action {
+            MergeAction::Insert(_) => None,
+            MergeAction::Change(change) => Some(change),
+        })),
+    };
+
+    for change in changes.into_iter().filter(|change| change.rules.hierarchy.is_some()) {
+        let command = if change.assignments.is_some() { Command::Update } else { Command::Delete };
+        if change.rules.identity_refusal.is_none() {
+            let tables = binder.used_tree(&change.rules.table);
+            change.rules.identity_refusal =
+                tables.into_iter().find_map(|table| replica_identity::refusal(table, command, binder.context));
+        }
+    }
 }
