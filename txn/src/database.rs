@@ -74,7 +74,8 @@ impl Database {
 
     /// No commit that has been acknowledged on any node has a later timestamp.
     pub fn uncertainty_limit(&self) -> Timestamp {
-        self.gateway.hlc.uncertainty_limit()
+        // Its logical part is the largest, so a read there would push writers into the next nanosecond, ahead of any clock.
+        Timestamp::new(self.gateway.hlc.uncertainty_limit().wall_ns + 1, 0)
     }
 
     /// How far behind [`Database::now`] a read must lie for any follower that is in touch with its leaseholder to serve it.

@@ -57,6 +57,13 @@ pub struct Status {
     pub slots: Vec<Slot>,
 }
 
+/// Why a slot is claimed.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    Read,
+    Remove { waits: bool },
+}
+
 impl Slots {
     /// Registers the sequencer's kind of job. The first slot of the cluster starts that job.
     pub fn start(manager: Arc<CatalogManager>, jobs: Arc<Jobs>, cluster: Box<dyn SlotCluster>) -> Arc<Slots> {
@@ -70,7 +77,7 @@ impl Slots {
     /// # Errors
     /// 42704; 55006 if it is active; 55000 if it is lost or belongs to another database.
     pub async fn claim(&self, name: &str, database: u32, pid: i32) -> Result<Claim, SqlError> {
-        let claim = self.take(name, pid, false).await?;
+        let claim = self.take(name, pid, Purpose::Read).await?;
         let checked = if claim.slot().database == database {
             claim.held.check()
         } else {
@@ -91,10 +98,10 @@ impl Slots {
     /// # Errors
     /// 42704; 55006 if it is active, unless it `waits`.
     pub async fn remove(&self, name: &str, waits: bool) -> Result<(), SqlError> {
-        self.take(name, 0, waits).await?.remove().await
+        self.take(name, 0, Purpose::Remove { waits }).await?.remove().await
     }
 
-    async fn take(&self, name: &str, pid: i32, waits: bool) -> Result<Claim, SqlError> {
+    async fn take(&self, name: &str, pid: i32, purpose: Purpose) -> Result<Claim, SqlError> {
         let database = &self.log.database;
         let claim = Claim::new(database, name, pid)?;
         let holder = Some(claim.held.holder);
@@ -104,6 +111,10 @@ impl Slots {
                 let mut slot = Stored::lock(&transaction, name).await?.ok_or_else(|| slot::missing(name))?;
                 let now = database.now()?;
                 if slot.holder_at(now).is_none() {
+                    // Its session is gone. If that was still creating it, its stream may even lack changes.
+                    if slot.is_temporary && purpose == Purpose::Read {
+                        return Err(slot::missing(name));
+                    }
                     (slot.holder, slot.held_until) = (holder, now.plus(LEASE));
                     slot.put(&transaction).await?;
                 }
@@ -116,7 +127,9 @@ impl Slots {
             }
 
             // Only a renewal shows that the holder is alive.
-            if *first_seen.get_or_insert(slot.held_until) != slot.held_until && !waits {
+            if *first_seen.get_or_insert(slot.held_until) != slot.held_until
+                && purpose != (Purpose::Remove { waits: true })
+            {
                 let pid = slot.holder.map_or(0, |holder| holder.pid);
                 let message = format!("replication slot \"{name}\" is active for PID {pid}");
                 return Err(SqlError::new(code::OBJECT_IN_USE, message));

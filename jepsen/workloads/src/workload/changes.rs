@@ -27,6 +27,9 @@ const SLOTS: usize = 2;
 const COUNTERS: u64 = 8;
 const DUPLICATE_OBJECT: &str = "42710";
 
+/// The simulator's probes write to another table.
+const TABLES: &str = "public.change_counters,public.change_rows";
+
 /// The transactions that have committed.
 const COMMITTED: &str = "SELECT DISTINCT token FROM change_rows";
 
@@ -138,7 +141,7 @@ impl Clients for Workers<'_> {
 
         if step.f == "create" {
             match client.run(&format!("SELECT pg_create_logical_replication_slot('s{slot}', 'wal2json')")).await {
-                // An earlier attempt may still be waiting for writers. It holds the slot until it is complete.
+                // The slot can be read only if an earlier attempt has completed it.
                 Err(failure) if failure.code.as_deref() == Some(DUPLICATE_OBJECT) => {
                     client.run(&format!("SELECT count(*) FROM {}", peek(&format!("'s{slot}'")))).await?;
                 }
@@ -176,7 +179,7 @@ async fn write(client: &mut dyn Client, value: &Value) -> Result<Done, Trouble> 
 }
 
 fn peek(slot: &str) -> String {
-    format!("pg_logical_slot_peek_changes({slot}, NULL, NULL, 'format-version', '2')")
+    format!("pg_logical_slot_peek_changes({slot}, NULL, NULL, 'format-version', '2', 'add-tables', '{TABLES}')")
 }
 
 fn tokens(rows: &Rows) -> Value {
