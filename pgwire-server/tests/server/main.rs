@@ -29,6 +29,7 @@ mod spilling;
 mod startup;
 mod statement_log;
 mod stores;
+mod subscriber;
 mod support;
 mod temp_file_limit;
 mod time_zones;
