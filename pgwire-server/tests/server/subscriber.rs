@@ -6,7 +6,8 @@ use tokio_postgres::Client;
 
 use crate::support::{Node, eventually};
 
-const TABLES: &str = "CREATE TABLE accounts (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, balance int, tags text[]);
+const TABLES: &str =
+    "CREATE TABLE accounts (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, balance int, tags text[]);
     CREATE TABLE events (kind int, body json); ALTER TABLE events REPLICA IDENTITY FULL";
 
 #[tokio::test]

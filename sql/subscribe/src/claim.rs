@@ -42,7 +42,7 @@ pub(crate) struct Record<'a> {
 }
 
 impl Claim {
-    /// Reads the stored state. Writing the job's record settles any commit whose outcome an earlier attempt did not learn.
+    /// Reads the stored state. Writing the job's record settles an earlier attempt's ambiguous commit.
     pub async fn read(&self) -> Result<Stored, SqlError> {
         let id = self.subscription.id;
         sql_jobs::transact(&self.database, |transaction| async move {

@@ -1,7 +1,7 @@
 //! The first copy of tables, at the snapshot of a temporary slot.
 //!
-//! A table is one COPY and one transaction, which also stores the slot's LSN. An interrupted copy therefore leaves nothing
-//! to delete, and starts again at a newer snapshot. A large COPY into an empty table is a bulk load.
+//! A table is one COPY and one transaction, which also stores the slot's LSN. An interrupted copy therefore leaves
+//! nothing to delete, and starts again at a newer snapshot. A large COPY into an empty table is a bulk load.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

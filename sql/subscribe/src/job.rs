@@ -119,7 +119,7 @@ async fn attempt(
     follow(claim, stored, suspects).await
 }
 
-/// Adds the earlier suspects, unless they have committed. Otherwise two parts of one transaction could take turns for ever.
+/// Adds the earlier suspects, unless they have committed. Two parts of a transaction could otherwise alternate.
 fn widen(changes: RangeInclusive<Position>, earlier: Option<RangeInclusive<Position>>) -> RangeInclusive<Position> {
     match earlier.filter(|earlier| earlier.end().commit_lsn >= changes.start().commit_lsn) {
         Some(earlier) => *earlier.start().min(changes.start())..=*earlier.end().max(changes.end()),

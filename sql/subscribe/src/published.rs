@@ -72,7 +72,8 @@ impl PublishedTable {
         let query = format!(
             "SELECT 1 WHERE {table} <> {}::pg_catalog.oid OR EXISTS (
                 SELECT FROM pg_catalog.pg_class c
-                WHERE c.oid IN (SELECT {table} UNION ALL SELECT relid::pg_catalog.oid FROM pg_catalog.pg_partition_tree({table}))
+                WHERE c.oid IN (SELECT {table}
+                    UNION ALL SELECT relid::pg_catalog.oid FROM pg_catalog.pg_partition_tree({table}))
                 AND c.relkind = 'r' AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid))",
             quote_literal(&self.oid)
         );

@@ -5,7 +5,7 @@
 //!   UPDATE ONLY t AS t SET "b" = v.c1 FROM unnest($1, $2) v (c1, c2) WHERE t."a" = v.c2
 //! ```
 //!
-//! A row without a key is found by the text forms of its columns, which every type has and which tell `1.0` from `1.00`.
+//! A row without a key is found by its columns' text forms, which every type has and which tell `1.0` from `1.00`.
 
 use sql_catalog::ColumnDescriptor;
 use sql_error::{SqlError, code};
