@@ -2,7 +2,7 @@
 
 use sql_bind::dml::find_column;
 use sql_bind::normalize;
-use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
+use sql_catalog::{CaptureScope, Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::{TableChange, TuningChange};
@@ -57,7 +57,17 @@ pub(super) fn with_persistence(
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .detail("Unlogged relations cannot be replicated."));
     }
+    if is_unlogged && has_changefeed(table, catalog) {
+        let message = format!("cannot change table \"{}\" to unlogged because a changefeed streams it", table.name);
+        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
     Ok(TableDescriptor { is_unlogged, ..table.descriptor().clone() })
+}
+
+fn has_changefeed(table: &Table, catalog: &Catalog) -> bool {
+    let lineage = Vec::from_iter(catalog.partition_ancestors(table).iter().map(|own| own.id).chain([table.id]));
+    let mut captures = catalog.databases().flat_map(|database| &database.captures);
+    captures.any(|own| matches!(&own.scope, CaptureScope::Tables(ids) if lineage.iter().any(|id| ids.contains(id))))
 }
 
 /// Applies `SET (…)`, `RESET (…)` or `SET STATISTICS` to an index.
