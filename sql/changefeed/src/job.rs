@@ -104,7 +104,12 @@ async fn run(
     claim: &Claim,
     state: State,
 ) -> Result<(), SqlError> {
+    // The job confirms only positions that it has stored.
     let start = state.start.clone();
+    if claim.slot().confirmed.0 > state.position.resume_lsn {
+        return Err(unusable_slot(&start.slot, "was advanced past undelivered changes"));
+    }
+
     let mut delivery = Delivery::new(node, job, definition, claim, state)?;
     if delivery.position.scan_key.is_some() {
         Box::pin(scan::run(node, sessions, definition, &start, &mut delivery)).await?;
@@ -140,11 +145,12 @@ async fn explain(slots: &Slots, name: &str, error: SqlError) -> SqlError {
         }
         Some(_) => return error,
     };
-    SqlError::new(
-        code::OBJECT_NOT_IN_PREREQUISITE_STATE,
-        format!("replication slot \"{name}\" of the changefeed {fate}"),
-    )
-    .hint("Create a new changefeed with an initial scan.")
+    unusable_slot(name, fate)
+}
+
+fn unusable_slot(name: &str, fate: &str) -> SqlError {
+    let message = format!("replication slot \"{name}\" of the changefeed {fate}");
+    SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Create a new changefeed with an initial scan.")
 }
 
 /// Removes the slots that earlier attempts of the job have created, except for one.
