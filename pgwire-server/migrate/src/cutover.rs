@@ -35,6 +35,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
         }
     }
     migration.require_unchanged().await?;
+    fence::require_closable(&mut migration.primary).await?;
     let tables = smallest_first(migration).await?;
 
     migration.forget_verified_tables().await?;
@@ -106,15 +107,6 @@ pub(crate) async fn finish(migration: &mut Migration) -> Result<()> {
 async fn prepare(migration: &mut Migration, tables: &[Table]) -> Result<Sequences> {
     let name = migration.state.replication_name();
     let Migration { primary, standby, .. } = &mut *migration;
-    ensure!(
-        !primary
-            .session
-            .exists("pg_prepared_xacts WHERE database = current_database() AND prepared < now() - interval '1 min'")
-            .await?,
-        "the {} has old prepared transactions: commit them or roll them back",
-        primary.side()
-    );
-
     replication::publish(standby, &name, tables).await?;
     replication::subscribe(primary, standby, &name, "create_slot = false, copy_data = false, enabled = false").await?;
     refresh_materialized_views(migration).await?;

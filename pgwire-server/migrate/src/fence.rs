@@ -9,13 +9,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use sql_upstream::quote_identifier;
 use tokio::time::{Instant, sleep};
 
 use crate::inventory;
+use crate::progress::listed;
 use crate::server::Server;
-use crate::session::{Session, sqlstate};
+use crate::session::{Session, printable, sqlstate};
 
 const REFUSAL: &str = "RAISE EXCEPTION 'cannot execute % in a database that meridian migrate has fenced', COMMAND
     USING ERRCODE = 'read_only_sql_transaction', HINT = 'Connect to the other database of the migration.'";
@@ -27,6 +28,17 @@ const GRACE: Duration = Duration::from_millis(500);
 /// Queued DDL blocks the application, so it waits only briefly, and tries again later.
 const DDL_LOCK_TIMEOUT: &str = "500ms";
 const DDL_ATTEMPTS: u32 = 20;
+
+/// Fails if the database has a writer that [`close`] would wait for in vain, or would not stop.
+pub(crate) async fn require_closable(server: &mut Server) -> Result<()> {
+    let query = "SELECT 'the old prepared transaction ' || gid FROM pg_prepared_xacts
+            WHERE database = current_database() AND prepared < now() - interval '1 minute'
+        UNION ALL SELECT 'the enabled subscription ' || subname::text FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
+            WHERE datname = current_database() AND subenabled";
+    let writers = server.session.column(query).await?;
+    ensure!(writers.is_empty(), "the {} cannot be fenced while it has {}", server.side(), printable(&listed(&writers)));
+    Ok(())
+}
 
 /// Gives each table its trigger, while the application runs. The fence stays open.
 pub(crate) async fn install(server: &mut Server) -> Result<()> {

@@ -25,6 +25,8 @@ pub(crate) async fn schema(program: &Path, source: &Server) -> Result<Vec<Defini
     let mut command = Command::new(program);
     command.args(["--schema-only", "--no-password", "--encoding=UTF8", "--no-tablespaces", "--no-subscriptions"]);
     command.args(["--exclude-schema=meridian_migration", "--dbname", &address.public_string()]);
+    // These could lead it to another server than this command's.
+    command.env_remove("PGHOSTADDR").env_remove("PGSERVICE");
     command.env("PGOPTIONS", "-c standard_conforming_strings=on");
     command.envs(address.password().map(|password| ("PGPASSWORD", password)));
     Ok(split(&run(&mut command, program).await?))
