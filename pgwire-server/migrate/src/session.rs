@@ -21,7 +21,7 @@ const SETTINGS: &str = "SET ROLE NONE; SET application_name = meridian_migration
 /// Settings that depend on the server's version and platform, or on being a superuser, which the check reports.
 const OPTIONAL_SETTINGS: [&str; 6] = [
     "SET idle_session_timeout = 0",
-    "SET transaction_timeout = 0",
+    "SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('transaction_timeout', true) <> '0'",
     // Passes the fence, and fires none of the application's event triggers.
     "SET session_replication_role = replica",
     // An autovacuum that blocks a lock is cancelled after this time.
