@@ -49,8 +49,7 @@ fn peer_messages() {
         client: None,
     };
     let session = golden.json("SessionReport", session);
-    let wal_sender = Some(golden.json("WalSenderReport", wal_sender()));
-    golden.json("ClientReport, of a replication connection", ClientReport { wal_sender, ..client() });
+    wal_sender(&mut golden);
     let client = Some(golden.json("ClientReport", client()));
     golden.json("SessionReport, of a client", SessionReport { client, ..SessionReport::default() });
     golden.json("SessionReport, with a text", SessionReport { text: Some("END;".into()), ..SessionReport::default() });
@@ -98,11 +97,13 @@ fn client() -> ClientReport {
     }
 }
 
-fn wal_sender() -> WalSenderReport {
-    WalSenderReport {
+fn wal_sender(golden: &mut golden::Golden) {
+    let report = WalSenderReport {
         state: "streaming".into(),
         positions: [400, 300, 200, 0],
         lag_micros: [Some(10), Some(20), None],
         reply_micros: Some(60),
-    }
+    };
+    let wal_sender = Some(golden.json("WalSenderReport", report));
+    golden.json("ClientReport, of a replication connection", ClientReport { wal_sender, ..client() });
 }

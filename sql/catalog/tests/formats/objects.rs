@@ -170,7 +170,6 @@ fn event_trigger(golden: &mut Golden) -> EventTriggerDescriptor {
 fn subscription(golden: &mut Golden) -> SubscriptionDescriptor {
     let subscription = SubscriptionDescriptor {
         id: 1,
-        version: 5,
         database_id: 2,
         name: "feed".into(),
         owner: 10,
@@ -187,6 +186,7 @@ fn subscription(golden: &mut Golden) -> SubscriptionDescriptor {
 fn publication(golden: &mut Golden) -> PublicationDescriptor {
     let publication = PublicationDescriptor {
         id: 1,
+        version: 5,
         database_id: 2,
         name: "feed".into(),
         owner: 10,

@@ -72,7 +72,7 @@ pub(super) async fn call(session: &mut Session, function: OriginFunction, args: 
     session.shared.cluster.require(sql_catalog::LOGICAL_REPLICATION)?;
     let writes = SessionFunction::Origin(function).writes();
     if writes && session.modes().is_read_only {
-        return Err(SqlError::read_only(&format!("{}()", SessionFunction::Origin(function).name())));
+        return Err(SqlError::read_only(format!("{}()", SessionFunction::Origin(function).name())));
     }
 
     let transaction = session.handle().await?.transaction.clone();
