@@ -33,7 +33,7 @@ pub async fn start(
 }
 
 /// Makes the job, if there is one, read the subscription's descriptor and tables again.
-pub async fn restart(transaction: &Transaction, subscription: u32) -> Result<(), SqlError> {
+async fn restart(transaction: &Transaction, subscription: u32) -> Result<(), SqlError> {
     let control = read_control(transaction, subscription).await?;
     let Some(job) = lock_job(transaction, &control).await? else { return Ok(()) };
     let owner = job.owner;

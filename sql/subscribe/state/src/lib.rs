@@ -17,7 +17,7 @@ mod record;
 mod status;
 mod store;
 
-pub use control::{JOB_KIND, add_tables, remove, remove_tables, restart, skip, start, stop};
+pub use control::{JOB_KIND, add_tables, remove, remove_tables, skip, start, stop};
 pub use record::{Control, Failure, Progress, TablePhase, TableState, format_lsn};
 pub use status::{Phase, Status, statuses};
 pub use store::{read_control, read_progress, read_tables, write_progress, write_table};
