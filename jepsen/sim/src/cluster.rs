@@ -30,6 +30,7 @@ use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
+use super::dialer::SimDialer;
 use super::follower_reader;
 use super::links::Links;
 use super::monitor::Monitor;
@@ -142,6 +143,14 @@ impl SimCluster {
     pub(crate) fn set_destination_faults(&self, is_faulty: bool) {
         if let sql::destination::Root::Memory(store) = &self.shared.settings.sql.external_io {
             store.set_faults(is_faulty.then(|| self.shared.random.fork("destination")));
+        }
+    }
+
+    /// The names and contents of the files that backups and changefeeds have written, by name.
+    pub(crate) async fn destination_files(&self) -> Vec<(String, bytes::Bytes)> {
+        match &self.shared.settings.sql.external_io {
+            sql::destination::Root::Memory(store) => store.files().await,
+            _ => Vec::new(),
         }
     }
 
@@ -301,7 +310,9 @@ impl SimCluster {
         }
         self.apply_links();
         self.end_when_it_must(&parts, &node);
-        let sql = node::start_sql(&parts, &node).await?;
+        let network = Tasks::deterministic(tokio::runtime::Handle::current());
+        let dialer = SimDialer { nodes: self.shared.database.clone(), own: (index, life), network };
+        let sql = node::start_sql(&parts, &node, Arc::new(dialer)).await?;
         self.unless_dead(index, life).await;
         if parts.settings.follower_reads {
             let (is_on, random) = (self.shared.reads_followers.clone(), parts.random.fork("follower reads"));
@@ -541,6 +552,13 @@ impl SimCluster {
     pub(crate) fn database_with_timeout(&self, timeout: Duration) -> Box<dyn jepsen_workloads::client::Database> {
         let mut database = self.shared.database.clone();
         database.answer_timeout = timeout;
+        Box::new(database)
+    }
+
+    /// The same for another database than `postgres`.
+    pub(crate) fn database_named(&self, name: &'static str) -> Box<dyn jepsen_workloads::client::Database> {
+        let mut database = self.shared.database.clone();
+        database.name = name;
         Box::new(database)
     }
 }

@@ -24,6 +24,7 @@ pub mod audit;
 pub mod cluster;
 pub mod command;
 mod coordinators;
+mod dialer;
 mod follower_reader;
 pub mod invariants;
 pub mod links;

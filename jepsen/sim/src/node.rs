@@ -13,6 +13,7 @@ use raft_groups::{NodeId, SimNetwork, WalOptions};
 use sql::{SqlNode, SqlNodeConfig, SqlSettings};
 
 use super::coordinators::Coordinators;
+use super::dialer::SimDialer;
 use super::settings::SimSettings;
 
 /// Memory of a node's queries.
@@ -88,7 +89,7 @@ pub(super) async fn start(parts: &Parts) -> Result<Node> {
 }
 
 /// Starts the SQL side, as soon as the catalog answers.
-pub(super) async fn start_sql(parts: &Parts, node: &Arc<Node>) -> Result<SqlNode> {
+pub(super) async fn start_sql(parts: &Parts, node: &Arc<Node>, dialer: Arc<SimDialer>) -> Result<SqlNode> {
     let transactions = parts.random.fork("transactions");
     let hlc = node.hlc().clone();
     let (tasks, settings) = (parts.tasks.clone(), parts.settings.transactions.clone());
@@ -103,7 +104,11 @@ pub(super) async fn start_sql(parts: &Parts, node: &Arc<Node>) -> Result<SqlNode
             tasks: parts.tasks.clone(),
             query_tasks: parts.tasks.clone(),
             random: parts.random.fork("sql"),
-            settings: SqlSettings { query_memory_bytes: QUERY_MEMORY_BYTES, ..parts.settings.sql.clone() },
+            settings: SqlSettings {
+                query_memory_bytes: QUERY_MEMORY_BYTES,
+                dialer: dialer.clone(),
+                ..parts.settings.sql.clone()
+            },
         });
         match sql.await {
             Ok(sql) => return Ok(sql),

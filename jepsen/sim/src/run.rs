@@ -6,6 +6,7 @@
 //! ```
 
 mod boundedness;
+mod consumers;
 mod drawn;
 mod extreme_keys;
 mod founding;
@@ -263,7 +264,8 @@ async fn safety_and_liveness(
                 cluster.monitor().report("majority_serves", &format!("{problem:#}"));
             }
         };
-        futures::future::join3(faults, cluster.roll_upgrade(options.duration), global::shuffle(cluster, options)).await;
+        let (upgrade, shuffle) = (cluster.roll_upgrade(options.duration), global::shuffle(cluster, options));
+        futures::future::join4(faults, upgrade, shuffle, Box::pin(consumers::run(cluster, options))).await;
         cluster.set_reads_followers(false);
         cluster.set_destination_faults(false);
         Ok(())
@@ -287,6 +289,11 @@ async fn safety_and_liveness(
         if verdict.is_valid() {
             restore::run(cluster, options, &history, &mut verdict).await;
         }
+        return Some(verdict);
+    }
+
+    if options.workload == workload::changes::NAME {
+        Box::pin(consumers::check(cluster)).await;
         return Some(verdict);
     }
 

@@ -7,7 +7,7 @@
 //! A statement runs as a task of the node, as it does behind a connection: a client that no longer waits for its answer leaves it
 //! running, and its session is closed once it has ended.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_methods::async_methods;
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use clock::{Random, SimulatedTime, Tasks};
 use jepsen_workloads::client::{Client, Database, Failure, Rows};
 use parking_lot::Mutex;
+use pgwire_server::connection;
 use sql::{ExecuteOptions, Outcome, Session, SessionParams, SqlError, SqlNode, TransactionStatus, types};
 use tokio::sync::oneshot;
 
@@ -35,6 +36,8 @@ pub(super) struct SimDatabase {
     clients: Clients,
     /// How long clients wait for the answer to a statement.
     pub answer_timeout: Duration,
+    /// The database that they log in to.
+    pub name: &'static str,
 }
 
 /// How clients are.
@@ -68,6 +71,8 @@ struct Life {
     sql: SqlNode,
     /// Those of the node, which end with its life.
     tasks: Tasks,
+    /// Created at the first connection that speaks the client protocol.
+    server: Arc<OnceLock<Arc<connection::Shared>>>,
 }
 
 /// Hands out turns.
@@ -94,7 +99,14 @@ impl Pacer {
 impl SimDatabase {
     pub fn new(monitor: Monitor, time: SimulatedTime, clients: Clients) -> SimDatabase {
         let pacer = |rate: u64| Pacer { time, interval_ns: 1_000_000_000 / rate.max(1), next_ns: Arc::default() };
-        SimDatabase { nodes: Arc::default(), monitor, pacer: clients.rate.map(pacer), clients, answer_timeout: TIMEOUT }
+        SimDatabase {
+            nodes: Arc::default(),
+            monitor,
+            pacer: clients.rate.map(pacer),
+            clients,
+            answer_timeout: TIMEOUT,
+            name: "postgres",
+        }
     }
 
     pub fn add_node(&self) {
@@ -102,7 +114,7 @@ impl SimDatabase {
     }
 
     pub fn node_is_up(&self, index: usize, number: u64, sql: SqlNode, tasks: Tasks) {
-        self.nodes.lock()[index] = Some(Life { number, sql, tasks });
+        self.nodes.lock()[index] = Some(Life { number, sql, tasks, server: Arc::default() });
     }
 
     pub fn node_is_down(&self, index: usize) {
@@ -111,6 +123,19 @@ impl SimDatabase {
 
     pub fn sql_node(&self, node: usize) -> Option<SqlNode> {
         self.life(node).map(|life| life.sql)
+    }
+
+    /// Serves the client protocol on a socket. Returns the node's life; `None` if it is down.
+    pub fn accept(&self, node: usize, socket: tokio::io::DuplexStream) -> Option<u64> {
+        let Life { number, sql, tasks, server } = self.nodes.lock().get(node)?.clone()?;
+        let server = server.get_or_init(|| connection::Shared::trusting(sql, tasks.clone())).clone();
+        let address = ([127, 0, 0, 1], 0).into();
+        tasks.spawn("connection", connection::serve(socket, None, address, address, server));
+        Some(number)
+    }
+
+    pub fn is_in_life(&self, node: usize, number: u64) -> bool {
+        self.life(node).is_some_and(|life| life.number == number)
     }
 
     fn life(&self, node: usize) -> Option<Life> {
@@ -129,7 +154,7 @@ impl Database for SimDatabase {
             tokio::time::sleep(REFUSED_PAUSE).await;
             return Err(broken("the node is down"));
         };
-        let params = SessionParams { user: "postgres".into(), database: "postgres".into(), ..SessionParams::default() };
+        let params = SessionParams { user: "postgres".into(), database: self.name.into(), ..SessionParams::default() };
         let sql = life.sql.clone();
         let opening = life.tasks.spawn("session", async move { sql.open_session(params).await });
         let Ok(Ok(opened)) = tokio::time::timeout(TIMEOUT, opening).await else {
@@ -172,7 +197,7 @@ impl SimClient {
     }
 
     fn is_alive(&self) -> bool {
-        self.database.life(self.node).is_some_and(|life| life.number == self.life.number)
+        self.database.is_in_life(self.node, self.life.number)
     }
 
     async fn send(&mut self, sql: &str, delivery: Delivery) -> Result<Rows, Failure> {

@@ -83,6 +83,14 @@ pub struct Shared {
 }
 
 impl Shared {
+    /// For a node outside a server process, as in tests and simulations. It admits everybody without a password.
+    pub fn trusting(sql: SqlNode, tasks: Tasks) -> Arc<Shared> {
+        let (load, metrics) = (Arc::new(kv::admission::NodeLoad::new(&tasks, &tasks)), Metrics::new());
+        let admission = Admission::new(load, tasks.clone(), metrics.clone());
+        let access = Arc::new(Access::load(None, None).expect("it reads no file"));
+        Arc::new(Shared { sql, access, admission, tasks, metrics, shutdown: Shutdown::default() })
+    }
+
     /// Says goodbye to all clients, and returns once they have left, or have had time enough to hear it.
     /// Open transactions may go on for `grace`. Jobs move to other nodes first.
     pub async fn stop(&self, grace: Duration) {

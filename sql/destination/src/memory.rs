@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clock::Random;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use object_store::memory::InMemory;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
 use sql_error::{SqlError, code};
 
@@ -29,6 +32,14 @@ impl MemoryStore {
     /// Draws delays and errors from this source from now on; `None` ends them.
     pub fn set_faults(&self, random: Option<Random>) {
         *self.faults.lock() = random;
+    }
+
+    /// The paths and contents of all files, in the order of their paths.
+    pub async fn files(&self) -> Vec<(String, Bytes)> {
+        let read = |file: ObjectMeta| async move {
+            Ok((file.location.to_string(), self.files.get(&file.location).await?.bytes().await?))
+        };
+        self.files.list(None).and_then(read).try_collect().await.unwrap_or_default()
     }
 }
 

@@ -23,12 +23,16 @@ use crate::history::{History, Kind, Recorder};
 /// The workload's name.
 pub const NAME: &str = "changes";
 
+/// The definitions of its tables.
+pub const TABLES: &str = "CREATE TABLE change_counters (id int PRIMARY KEY, n int);
+    CREATE TABLE change_rows (part int, token int, PRIMARY KEY (part, token))";
+
 const SLOTS: usize = 2;
 const COUNTERS: u64 = 8;
 const DUPLICATE_OBJECT: &str = "42710";
 
 /// The simulator's probes write to another table.
-const TABLES: &str = "public.change_counters,public.change_rows";
+const TABLE_NAMES: &str = "public.change_counters,public.change_rows";
 
 /// The transactions that have committed.
 const COMMITTED: &str = "SELECT DISTINCT token FROM change_rows";
@@ -51,8 +55,7 @@ impl Workload for Changes {
         let statements = [
             "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots",
             "DROP TABLE IF EXISTS change_counters, change_rows",
-            "CREATE TABLE change_counters (id int PRIMARY KEY, n int)",
-            "CREATE TABLE change_rows (part int, token int, PRIMARY KEY (part, token))",
+            TABLES,
             &counters,
         ];
         run_all_anywhere(database, &statements).await?;
@@ -179,7 +182,7 @@ async fn write(client: &mut dyn Client, value: &Value) -> Result<Done, Trouble> 
 }
 
 fn peek(slot: &str) -> String {
-    format!("pg_logical_slot_peek_changes({slot}, NULL, NULL, 'format-version', '2', 'add-tables', '{TABLES}')")
+    format!("pg_logical_slot_peek_changes({slot}, NULL, NULL, 'format-version', '2', 'add-tables', '{TABLE_NAMES}')")
 }
 
 fn tokens(rows: &Rows) -> Value {

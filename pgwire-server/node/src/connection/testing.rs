@@ -7,9 +7,7 @@ use clock::Tasks;
 use sql::SqlSettings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use super::{Shared, Shutdown, serve};
-use crate::access::Access;
-use crate::metrics::Metrics;
+use super::{Shared, serve};
 
 #[path = "../../../../sql/tests/support/mod.rs"]
 mod support;
@@ -24,16 +22,7 @@ pub async fn node(query_memory_bytes: usize) -> Arc<Shared> {
 
 /// What the connections of this node share.
 pub fn serving(sql: sql::SqlNode) -> Arc<Shared> {
-    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
-    let load = Arc::new(kv::admission::NodeLoad::new(&tasks, &tasks));
-    Arc::new(Shared {
-        admission: crate::admission::Admission::new(load, tasks, Metrics::new()),
-        sql,
-        access: Arc::new(Access::load(None, None).expect("it trusts everybody")),
-        tasks: Tasks::deterministic(tokio::runtime::Handle::current()),
-        metrics: Metrics::new(),
-        shutdown: Shutdown::default(),
-    })
+    Shared::trusting(sql, Tasks::deterministic(tokio::runtime::Handle::current()))
 }
 
 /// A client.
