@@ -185,7 +185,8 @@ impl CatalogManager {
             for (table, mode) in
                 record.granted().into_iter().rev().filter(|used| !stored.contains(&(record.by.id, *used)))
             {
-                if covered.insert((record.by.id, table)) || mode != LockMode::AccessShare {
+                if table != crate::ANY_TABLE && (covered.insert((record.by.id, table)) || mode != LockMode::AccessShare)
+                {
                     locks.push(requests.held_by(&record.by, (table, mode), now));
                 }
             }
