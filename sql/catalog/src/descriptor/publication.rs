@@ -134,13 +134,18 @@ impl TableDescriptor {
     }
 
     /// The index whose declared columns identify a row to consumers. There is none with `FULL` or `NOTHING`, after the
-    /// chosen index was dropped, or if the primary key is missing or deferrable.
+    /// chosen index was dropped, or if the primary key is missing or deferrable, or has a hidden column.
     pub fn identity_index(&self) -> Option<&IndexDescriptor> {
         let index = match self.replica_identity {
             None => self.primary_constraint(),
             Some('i') => self.all_indexes().find(|index| index.is_replica_identity),
             Some(_) => None,
         };
-        index.filter(|index| index.deferrability == Deferrability::NotDeferrable)
+        index.filter(|index| index.deferrability == Deferrability::NotDeferrable && self.has_visible_key(index))
+    }
+
+    /// Whether an index was declared without hidden columns. Consumers never get those, and the others need not be unique.
+    pub fn has_visible_key(&self, index: &IndexDescriptor) -> bool {
+        index.declared_columns().iter().all(|part| self.column_by_id(part.column_id).is_some_and(|own| !own.hidden))
     }
 }

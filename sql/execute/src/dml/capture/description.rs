@@ -90,6 +90,7 @@ fn relation_of(table: &Table, names: &Context) -> Relation {
     let is_in = |index: Option<&IndexDescriptor>, id: u32| {
         index.is_some_and(|index| index.declared_columns().iter().any(|part| part.column_id == id))
     };
+    let primary_key = table.primary_constraint().filter(|index| table.has_visible_key(index));
     let columns = sent_columns(table).map(|(_, column)| {
         let ty = column.full_type().declared();
         let type_modifier = if column.domain.is_some() { -1 } else { column.typmod };
@@ -98,7 +99,7 @@ fn relation_of(table: &Table, names: &Context) -> Relation {
             type_id: ty.oid(),
             type_modifier,
             is_identity: table.has_full_identity() || is_in(table.identity_index(), column.id),
-            is_primary_key: is_in(table.primary_constraint(), column.id),
+            is_primary_key: is_in(primary_key, column.id),
             is_generated: column.generated.is_some(),
             user_type: user_type(ty, type_modifier, column.ty, names),
         }

@@ -75,7 +75,11 @@ async fn create(
         description: sql_parser::redacted_statement(statement).into_owned(),
     };
     let mut keyless = request.tables.clone();
-    keyless.retain(|table| !table.has_primary_key && !table.has_full_identity() && table.identity_index().is_none());
+    keyless.retain(|table| {
+        !table.primary_constraint().is_some_and(|index| table.has_visible_key(index))
+            && !table.has_full_identity()
+            && table.identity_index().is_none()
+    });
 
     let node = session.shared.backups.clone();
     let id = node.jobs.create(&transaction, sql_changefeed::prepare(&node, &catalog, request).await?).await?;
