@@ -10,9 +10,9 @@ use sql_upstream::{quote_identifier, quote_literal};
 use crate::progress::{counted, listed};
 use crate::server::{Endpoint, Server};
 use crate::session::{printable, sqlstate};
-use crate::target::database::{self, Locale};
-use crate::target::roles::Roles;
-use crate::target::{self, Definition, dump};
+use crate::setup::database::{self, Locale};
+use crate::setup::roles::Roles;
+use crate::setup::{self, Definition, dump};
 use crate::{inventory, state};
 
 const IS_SUPERUSER: &str = "pg_roles WHERE rolname = current_user AND rolsuper";
@@ -44,14 +44,14 @@ impl Report {
     }
 }
 
-/// Prints every obstacle and warning, and fails if there is an obstacle. `nearest` is from [`target::connect_nearest`].
+/// Prints every obstacle and warning, and fails if there is an obstacle. `nearest` is from [`setup::connect_nearest`].
 pub(crate) async fn run(source: &mut Server, nearest: &mut Server, to: &Endpoint, pg_dump: &Path) -> Result<Plan> {
     let mut report = Report::default();
     let is_superuser = source.session.exists(IS_SUPERUSER).await?;
     source::check(source, is_superuser, &mut report).await?;
 
     let locale = Locale::read(&mut source.session).await?;
-    let is_reached = target::is_reached(nearest, &to.address);
+    let is_reached = setup::is_reached(nearest, &to.address);
     let can_rehearse = check_target(nearest, is_reached.then_some(&locale), &mut report).await?;
     if locale.is_linguistic_libc() {
         let problem =

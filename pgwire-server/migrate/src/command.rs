@@ -13,7 +13,7 @@ use crate::migration::Migration;
 use crate::server::{Endpoint, Server, Side};
 use crate::session::is_transient;
 use crate::state::{self, State, Step};
-use crate::{check, copy, cutover, fence, inventory, status, target, verify};
+use crate::{check, copy, cutover, fence, inventory, setup, status, verify};
 
 const POSTGRESQL_PORT: &str = "5432";
 const MERIDIAN_PORT: &str = "7432";
@@ -233,15 +233,15 @@ impl Run<'_> {
             state.is_none_or(|state| state.step == Step::Schema),
             "the migration has started already: see --status"
         );
-        let mut nearest = target::connect_nearest(&self.to, source).await?;
+        let mut nearest = setup::connect_nearest(&self.to, source).await?;
         check::run(source, &mut nearest, &self.to, &self.arguments.pg_dump).await.map(drop)
     }
 
     /// Completes [`Step::Schema`].
     async fn create_target(&mut self, source: &mut Server, state: Option<State>) -> Result<State> {
-        let mut target = target::connect_nearest(&self.to, source).await?;
+        let mut target = setup::connect_nearest(&self.to, source).await?;
         self.has_connected = true;
-        let is_reached = target::is_reached(&target, &self.to.address);
+        let is_reached = setup::is_reached(&target, &self.to.address);
         if is_reached {
             target.lock().await?;
         }
@@ -264,7 +264,7 @@ impl Run<'_> {
                     target = Server::connect_target(&self.to, source).await?;
                     target.lock().await?;
                 }
-                target::load(&mut target, &state.id, &plan.definitions).await?;
+                setup::load(&mut target, &state.id, &plan.definitions).await?;
                 println!("Created the roles and the schema in {}.", self.to.address);
                 state
             }

@@ -37,7 +37,7 @@ mod server;
 mod session;
 mod state;
 mod status;
-mod target;
+mod setup;
 mod verify;
 
 pub use command::Migrate;

@@ -11,7 +11,8 @@ use sql_catalog::{ANY_TABLE, Capture, CaptureScope, DatabaseDescriptor, Descript
 use sql_error::{RetryScope, SqlError, code};
 use txn::Timestamp;
 
-use crate::claim::{Claim, LEASE};
+use crate::claim::Claim;
+use crate::lease;
 use crate::log::Log;
 use crate::mutation::{self, Mutant};
 use crate::slot::{self, Stored};
@@ -72,8 +73,8 @@ impl Slots {
         let state = self.log.advance(drained).await?.ok_or_else(|| SqlError::internal("the change log is missing"))?;
         assert!(state.resolved >= drained, "slot_starts_at_snapshot: the snapshot may miss an unrecorded commit");
 
-        claim.held.update(|slot| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary)).await?;
-        claim.held.check()?;
+        claim.lease.update(|slot| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary)).await?;
+        claim.lease.check()?;
         Ok((claim, state.resolved))
     }
 }
@@ -86,7 +87,7 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
         SqlError::new(code::INVALID_CATALOG_NAME, format!("database with OID {} does not exist", new.database))
     })?);
 
-    let created_ns = claim.held.holder.since.wall_ns;
+    let created_ns = claim.lease.holder.since.wall_ns;
     database.captures.retain(|capture| capture.slot != new.name);
     database.captures.push(Capture { slot: new.name.clone(), created_ns, scope: new.scope.clone() });
     database.has_change_records = true;
@@ -95,7 +96,7 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
 
     let transaction = step.transaction.clone();
     let state = Log::open(&transaction).await?;
-    let now = claim.held.database.now()?;
+    let now = claim.lease.database.now()?;
     let catalog = step.catalog().clone();
     let is_taken = |slot: Stored| {
         catalog.database_by_id(slot.database).is_some() && (!slot.is_temporary || slot.holder_at(now).is_some())
@@ -103,7 +104,7 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
     if Stored::lock(&transaction, &new.name).await?.is_some_and(is_taken) {
         return Err(SqlError::new(code::DUPLICATE_OBJECT, format!("replication slot \"{}\" already exists", new.name)));
     }
-    let reader = claim.held.database.begin(txn::TxnOptions::default())?;
+    let reader = claim.lease.database.begin(txn::TxnOptions::default())?;
     reader.set_non_blocking(true);
     if slot::all(&reader).await?.len() >= SLOTS_MAX {
         let error = SqlError::new(CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use");
@@ -117,13 +118,13 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
         is_temporary: true,
         confirmed: state.end,
         is_lost: false,
-        holder: Some(claim.held.holder),
-        held_until: now.plus(LEASE),
+        holder: Some(claim.lease.holder),
+        held_until: now.plus(lease::DURATION),
         created_ns,
     };
     slot.put(&transaction).await?;
     locks.commit(step).await?;
-    claim.held.stored(slot);
+    claim.lease.stored(slot);
     Ok(())
 }
 

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use shortcuts::Shortcut;
 use sql_changes::{Entry, Head, Lsn, Origin};
 use sql_error::SqlError;
 use sql_jobs::transact;
 use txn::{LockStrength, ScanRequest, Timestamp};
 
-use crate::claim::Held;
+use crate::lease::Lease;
 use crate::page::{Commit, Logged, Page, State};
 use crate::record_reader::{Chunks, RecordReader, Step};
 use crate::{keys, slot};
@@ -43,7 +44,7 @@ pub enum Event {
 
 /// A position in a slot's stream.
 pub struct Reader {
-    held: Arc<Held>,
+    lease: Arc<Lease>,
     database: u32,
     start: Lsn,
     /// The log up to here is in `queue`, or has been returned.
@@ -65,9 +66,9 @@ struct Open {
 }
 
 impl Reader {
-    pub(crate) fn new(held: Arc<Held>, database: u32, start: Lsn) -> Reader {
+    pub(crate) fn new(lease: Arc<Lease>, database: u32, start: Lsn) -> Reader {
         Reader {
-            held,
+            lease,
             database,
             start,
             loaded: start,
@@ -86,7 +87,7 @@ impl Reader {
     /// 55000 if the slot is lost, and 55006 if the claim is; otherwise as any read, which may be repeated.
     pub async fn next(&mut self) -> Result<Option<Event>, SqlError> {
         loop {
-            self.held.check()?;
+            self.lease.check()?;
             let Some(open) = &mut self.open else {
                 if self.queue.is_empty() && !self.load().await? {
                     return Ok(None);
@@ -145,7 +146,7 @@ impl Reader {
         // The page that ends exactly at `loaded` has no commit at or above it.
         let (start, end) = (keys::page(Lsn(self.loaded.0.saturating_add(1))), kv_types::keys::next(&keys::state()));
         let request = &ScanRequest { max_bytes: LOG_PAGE_BYTES, ..ScanRequest::over(start, end) };
-        let rows = transact(&self.held.database, |reader| async move {
+        let rows = transact(&self.lease.database, |reader| async move {
             let mut page = reader.scan(request).await?;
             while let Some(rest) = page.resume.take_if(|_| page.rows.is_empty()) {
                 page = reader.scan(&request.clone().resumed(rest)).await?;
@@ -178,7 +179,7 @@ impl Reader {
 
     /// Fails if pages are missing before a position.
     fn require_loaded(&self, position: u64) -> Result<(), SqlError> {
-        if position <= self.loaded.0 { Ok(()) } else { Err(slot::lost(&self.held.name)) }
+        if position <= self.loaded.0 { Ok(()) } else { Err(slot::lost(&self.lease.name)) }
     }
 
     /// Fetches chunks of the open transaction, and those of the small records that follow.
@@ -188,7 +189,7 @@ impl Reader {
         let following = open.later.iter().chain(self.queue.iter().flat_map(|logged| &logged.records));
         for head in following.take_while(|_| self.chunks.is_empty()) {
             bytes += head.bytes;
-            if bytes > PREFETCH_BYTES {
+            if bytes > PREFETCH_BYTES || !Shortcut::RecordPrefetch.is_taken() {
                 break;
             }
             wanted.extend(head.chunk_keys());
@@ -199,10 +200,10 @@ impl Reader {
         let read = |reader: Arc<txn::Transaction>| async move {
             Ok(reader.get_many(wanted.clone(), LockStrength::None).await?)
         };
-        let mut values = transact(&self.held.database, read).await?;
+        let mut values = transact(&self.lease.database, read).await?;
         let trimmed: Option<u64> = values.pop().flatten().map(keys::decode).transpose()?;
         if trimmed.is_some_and(|trimmed| trimmed > open.commit.begin_lsn.0) {
-            return Err(slot::lost(&self.held.name));
+            return Err(slot::lost(&self.lease.name));
         }
 
         self.chunks.extend(wanted.iter().cloned().zip(values));

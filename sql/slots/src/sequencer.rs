@@ -5,15 +5,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_methods::async_methods;
+use sql_catalog::CatalogManager;
 use sql_changes::Lsn;
 use sql_error::{SqlError, code};
-use sql_jobs::{Job, JobKind, NewJob, transact};
+use sql_jobs::{Job, JobKind, Jobs, NewJob, transact};
 use tokio::time::sleep;
 
-use crate::slots::Slots;
-
-/// The kind of the job, in `SHOW JOBS`.
-pub const SEQUENCER_JOB: &str = "CHANGE LOG";
+use crate::log::Log;
+use crate::slots::{SEQUENCER_JOB, SlotCluster, Slots};
 
 /// How far in the past the sequencer reads. A recorded transaction that takes longer is pushed, and has to refresh.
 const READ_DELAY: Duration = Duration::from_millis(250);
@@ -21,9 +20,16 @@ const READ_DELAY: Duration = Duration::from_millis(250);
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) struct Sequencer(pub Weak<Slots>);
+struct Sequencer(Weak<Slots>);
 
 impl Slots {
+    /// Registers the sequencer's kind of job. The first slot of the cluster starts that job.
+    pub fn start(manager: Arc<CatalogManager>, jobs: Arc<Jobs>, cluster: Box<dyn SlotCluster>) -> Arc<Slots> {
+        let slots = Arc::new(Slots { log: Log::new(jobs.database().clone()), manager, jobs, cluster });
+        slots.jobs.register(SEQUENCER_JOB, Arc::new(Sequencer(Arc::downgrade(&slots))));
+        slots
+    }
+
     pub(crate) async fn start_sequencer(&self) -> Result<(), SqlError> {
         let description = "order the changes that replication slots read".to_owned();
         let job = NewJob { kind: SEQUENCER_JOB, description, owner: sql_catalog::SUPERUSER_OID, ..NewJob::default() };

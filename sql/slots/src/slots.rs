@@ -9,12 +9,15 @@ use sql_error::{SqlError, code};
 use sql_jobs::{JobStatus, Jobs, transact};
 use txn::{LockStrength, Timestamp};
 
-use crate::claim::{Claim, LEASE};
+use crate::claim::Claim;
+use crate::lease;
 use crate::keys;
 use crate::log::Log;
 use crate::page::State;
-use crate::sequencer::{SEQUENCER_JOB, Sequencer};
 use crate::slot::{self, Slot, Stored};
+
+/// The kind of the sequencer's job, in `SHOW JOBS`.
+pub const SEQUENCER_JOB: &str = "CHANGE LOG";
 
 /// The pause between attempts to claim a slot that another session holds.
 const CLAIM_PAUSE: Duration = Duration::from_millis(100);
@@ -65,13 +68,6 @@ enum Purpose {
 }
 
 impl Slots {
-    /// Registers the sequencer's kind of job. The first slot of the cluster starts that job.
-    pub fn start(manager: Arc<CatalogManager>, jobs: Arc<Jobs>, cluster: Box<dyn SlotCluster>) -> Arc<Slots> {
-        let slots = Arc::new(Slots { log: Log::new(jobs.database().clone()), manager, jobs, cluster });
-        slots.jobs.register(SEQUENCER_JOB, Arc::new(Sequencer(Arc::downgrade(&slots))));
-        slots
-    }
-
     /// Claims a slot for reading. If its holder has died, this waits until the lease runs out.
     ///
     /// # Errors
@@ -79,7 +75,7 @@ impl Slots {
     pub async fn claim(&self, name: &str, database: u32, pid: i32) -> Result<Claim, SqlError> {
         let claim = self.take(name, pid, Purpose::Read).await?;
         let checked = if claim.slot().database == database {
-            claim.held.check()
+            claim.lease.check()
         } else {
             let message = format!("replication slot \"{name}\" was not created in this database");
             Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
@@ -104,7 +100,7 @@ impl Slots {
     async fn take(&self, name: &str, pid: i32, purpose: Purpose) -> Result<Claim, SqlError> {
         let database = &self.log.database;
         let claim = Claim::new(database, name, pid)?;
-        let holder = Some(claim.held.holder);
+        let holder = Some(claim.lease.holder);
         let mut first_seen = None;
         loop {
             let slot = transact(database, |transaction| async move {
@@ -115,14 +111,14 @@ impl Slots {
                     if slot.is_temporary && purpose == Purpose::Read {
                         return Err(slot::missing(name));
                     }
-                    (slot.holder, slot.held_until) = (holder, now.plus(LEASE));
+                    (slot.holder, slot.held_until) = (holder, now.plus(lease::DURATION));
                     slot.put(&transaction).await?;
                 }
                 Ok(slot)
             })
             .await?;
             if slot.holder == holder {
-                claim.held.stored(slot);
+                claim.lease.stored(slot);
                 return Ok(claim);
             }
 

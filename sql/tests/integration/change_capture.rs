@@ -189,7 +189,7 @@ fn a_failing_row_filter_stops_only_its_consumers() {
         fixture.run("INSERT INTO t VALUES (0, 'a')").await;
 
         let error = stream::changes(&mut fixture.session, "few").await.expect_err("the filter has failed");
-        assert_eq!(error.code, "22012");
+        assert_eq!(error.sqlstate(), "22012");
         assert_eq!(fixture.changes("p").await, ["insert t (0, a)"]);
     });
 }

@@ -298,6 +298,12 @@ shortcuts! {
     BulkLoad = "bulk-load",
     /// A large COPY into an empty table fills new indexes.
     StagedCopy = "staged-copy",
+    /// Small entries of a change record share a chunk.
+    SharedRecordChunks = "shared-record-chunks",
+    /// A long entry of a change record is cut into several chunks.
+    RecordPieces = "record-pieces",
+    /// A slot's reader fetches the records of several transactions together.
+    RecordPrefetch = "record-prefetch",
     /// A subscription applies many changes with one statement, and many transactions with one commit.
     ApplyBatches = "apply-batches",
     /// The entries of an index that nobody else can see are ingested, without intents.
