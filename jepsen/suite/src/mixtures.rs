@@ -127,7 +127,9 @@ async fn reach_remaining(bed: &TestBed, time: Duration) -> Result<Vec<String>> {
     files.sort_by_cached_key(|file| file.metadata().map_or(0, |metadata| metadata.len()));
     // No corpus file has a replication slot.
     let changes = Test::Simulation { seed: 1, workload: jepsen_workloads::workload::changes::NAME };
-    let tests = std::iter::once(changes).chain(files.into_iter().map(Test::Corpus)).take_while(|_| !bed.unreached_shortcuts().is_empty());
+    let tests = std::iter::once(changes)
+        .chain(files.into_iter().map(Test::Corpus))
+        .take_while(|_| !bed.unreached_shortcuts().is_empty());
 
     let mut round = bed.start(UNMASKED, None).await?;
     let failures = run_for(&round, "corpus files", tests, time).await?;

@@ -35,9 +35,9 @@ mod replication;
 mod sequences;
 mod server;
 mod session;
+mod setup;
 mod state;
 mod status;
-mod setup;
 mod verify;
 
 pub use command::Migrate;

@@ -105,13 +105,17 @@ impl State {
         let last_key = stream.chunks.checked_sub(1).map(|number| area.chunk_key(&head.record, number));
         let last = last_key.and_then(|key| Some((self.written.take().or_else(|| transaction.buffered(&key))?, key)));
         let writes = match last {
-            Some((chunk, key)) if chunk.len() + frame.len() <= SHARED_CHUNK_BYTES && Shortcut::SharedRecordChunks.is_taken() => {
+            Some((chunk, key))
+                if chunk.len() + frame.len() <= SHARED_CHUNK_BYTES && Shortcut::SharedRecordChunks.is_taken() =>
+            {
                 vec![(key, Bytes::from([chunk, frame].concat()))]
             }
-            _ => Vec::from_iter(frame.chunks(Shortcut::RecordPieces.part_size(CHUNK_BYTES_MAX, frame.len())).map(|piece| {
-                stream.chunks += 1;
-                (area.chunk_key(&head.record, stream.chunks - 1), frame.slice_ref(piece))
-            })),
+            _ => Vec::from_iter(frame.chunks(Shortcut::RecordPieces.part_size(CHUNK_BYTES_MAX, frame.len())).map(
+                |piece| {
+                    stream.chunks += 1;
+                    (area.chunk_key(&head.record, stream.chunks - 1), frame.slice_ref(piece))
+                },
+            )),
         };
 
         if mutation::is(Mutant::RecordSurvivesRollback) {

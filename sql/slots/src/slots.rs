@@ -10,8 +10,8 @@ use sql_jobs::{JobStatus, Jobs, transact};
 use txn::{LockStrength, Timestamp};
 
 use crate::claim::Claim;
-use crate::lease;
 use crate::keys;
+use crate::lease;
 use crate::log::Log;
 use crate::page::State;
 use crate::slot::{self, Slot, Stored};
