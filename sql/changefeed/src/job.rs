@@ -85,7 +85,8 @@ async fn begin(node: &Node, slots: &Slots, job: &Job, definition: &Definition) -
         Start { slot: name, wall_ns: snapshot.wall_ns, logical: snapshot.logical, lsn: first_lsn.saturating_sub(1) };
     let mut position = Position { resume_lsn: first_lsn, ..Position::default() };
     if definition.has_initial_scan {
-        job.protect(scan::spans(node, definition, snapshot).await?, snapshot).await?;
+        let protect = async { job.protect(scan::spans(node, definition, snapshot).await?, snapshot).await };
+        protect.await.map_err(begin_again)?;
         position.scan_key = Some(Vec::new());
     } else {
         position.high_water_ns = Some(snapshot.wall_ns);
@@ -94,6 +95,15 @@ async fn begin(node: &Node, slots: &Slots, job: &Job, definition: &Definition) -
     let state = State { start, position, error: None };
     job.checkpoint(|progress| state.store(progress)).await?;
     Ok((claim, state))
+}
+
+/// After an outage, garbage collection may have passed the snapshot before it was protected. Nothing has been sent yet, so
+/// the next attempt can take another.
+fn begin_again(error: SqlError) -> SqlError {
+    match error.code {
+        code::OBJECT_NOT_IN_PREREQUISITE_STATE => SqlError::new(code::SYSTEM_ERROR, "the initial snapshot has expired"),
+        _ => error,
+    }
 }
 
 async fn run(
