@@ -49,8 +49,34 @@ pub(super) async fn run(cluster: &SimCluster, options: &RunOptions) {
     let _ = tokio::time::timeout_at(end, watch).await;
 }
 
-/// Both consumers must catch up once all faults are healed.
+/// Both consumers must catch up once all faults are healed, and again after faults of their own.
 pub(super) async fn check(cluster: &SimCluster) {
+    catch_up(cluster).await;
+    match obstruct(cluster).await {
+        Ok(()) => catch_up(cluster).await,
+        Err(failure) => cluster.monitor().report("liveness", &failure.to_string()),
+    }
+}
+
+/// Builds a backlog while the subscriber refuses rows and the sink is unreliable.
+async fn obstruct(cluster: &SimCluster) -> Result<(), Failure> {
+    let (source, replica) = (cluster.database(), cluster.database_named("replica"));
+    let unjam = "ALTER TABLE change_counters DROP CONSTRAINT IF EXISTS jam";
+    run_anywhere(&*replica, &format!("{unjam}, ADD CONSTRAINT jam CHECK (n < 0) NOT VALID")).await?;
+    cluster.set_destination_faults(true);
+
+    let increments = "DO $$ BEGIN FOR i IN 1..30 LOOP UPDATE change_counters SET n = n + 1; END LOOP; END $$";
+    let rows = "INSERT INTO change_rows SELECT 3, generate_series(1, 3000) ON CONFLICT DO NOTHING";
+    for sql in [increments, rows, increments] {
+        run_anywhere(&*source, sql).await?;
+    }
+    sleep(Duration::from_secs(5)).await;
+
+    cluster.set_destination_faults(false);
+    run_anywhere(&*replica, unjam).await.map(drop)
+}
+
+async fn catch_up(cluster: &SimCluster) {
     let deadline = Instant::now() + PATIENCE;
     while let Err(problem) = check_subscriber(cluster).await {
         if Instant::now() > deadline {
@@ -75,7 +101,7 @@ async fn start(cluster: &SimCluster) -> Result<(), Failure> {
         "CREATE SUBSCRIPTION s CONNECTION '{address} dbname=postgres sslmode=disable' PUBLICATION p WITH (create_slot = false)"
     );
     let slot = "pg_logical_slot_peek_binary_changes('s', NULL, 1, 'proto_version', '1', 'publication_names', 'p')";
-    let feed = "CREATE CHANGEFEED FOR change_counters INTO 'nodelocal://1/feed' WITH batch_interval = '0s'";
+    let feed = "CREATE CHANGEFEED FOR change_counters INTO 'nodelocal://1/feed' WITH batch_messages = '1'";
 
     unless(&*source, "SELECT FROM pg_database WHERE datname = 'replica'", "CREATE DATABASE replica").await?;
     unless(&*source, "SELECT FROM pg_publication", "CREATE PUBLICATION p FOR TABLE change_counters, change_rows")
