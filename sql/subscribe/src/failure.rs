@@ -78,6 +78,18 @@ pub(crate) fn is_transient(error: &SqlError) -> bool {
 
     error.retry != RetryScope::None
         || sql_upstream::is_connection_failure(error)
-        || CLASSES.iter().any(|class| error.code.starts_with(class))
-        || [code::OBJECT_IN_USE, code::LOCK_NOT_AVAILABLE].contains(&error.code)
+        || CLASSES.iter().any(|class| error.sqlstate().starts_with(class))
+        || [code::OBJECT_IN_USE, code::LOCK_NOT_AVAILABLE].contains(&error.sqlstate())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_publisher_that_restarts_or_still_holds_the_slot_is_no_conflict() {
+        let from_publisher = |sqlstate| is_transient(&SqlError::raised(sqlstate, "m"));
+        assert!(from_publisher("57P01") && from_publisher("55006"));
+        assert!(!from_publisher("42704"));
+    }
 }
