@@ -81,6 +81,8 @@ impl Tree {
 
     fn node_reference(&self, node: &Node) -> Option<Reference> {
         match &node.kind {
+            // PostgreSQL discards such a cast, which dumps put on each whole row.
+            NodeKind::Cast if node.args.iter().any(|operand| self[*operand].ty == node.ty) => None,
             NodeKind::Constant(_) | NodeKind::Cast | NodeKind::ImplicitCast => type_reference(&node.ty),
             NodeKind::Collate(Collation::Other(id)) => Some(Reference::Collation(*id)),
             NodeKind::Column(column) => self.column_reference(*column),
