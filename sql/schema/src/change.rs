@@ -266,9 +266,7 @@ async fn runs_as_job(ddl: &mut Ddl<'_>, table_id: u32, online: Online) -> Result
     };
     match (possible, online) {
         (Ok(()), Online::Requested) => Ok(true),
-        (Ok(()), _) if ddl.has_triggers(&[DdlEvent::TableRewrite, DdlEvent::SqlDrop, DdlEvent::DdlCommandEnd]) => {
-            Ok(false)
-        }
+        (Ok(()), _) if ddl.has_triggers(&DdlEvent::OF_STATEMENTS) => Ok(false),
         (Ok(()), _) => is_large(ddl, &table).await,
         (Err(reason), Online::Requested) => {
             ddl.warning(reason.detail(format!("Table \"{}\" is locked until the transaction ends.", table.name)));

@@ -78,6 +78,8 @@ pub(crate) struct EventRecord {
     pub drop_targets: BTreeSet<ObjectAddress>,
     /// The objects that only CASCADE has dropped.
     pub cascaded: BTreeSet<ObjectAddress>,
+    /// The OIDs of the descriptors that it has dropped as parts of another object, which `sql_drop` does not list.
+    pub unreported: BTreeSet<u32>,
     /// The defaults and NOT NULL constraints that it has dropped. A replacement has the same address.
     pub replaceable: BTreeSet<ObjectAddress>,
     /// The catalog as it will be after the statement's job.

@@ -4,7 +4,7 @@
 //!   ddl_command_start ─▶ the statement, with table_rewrite ─▶ compare the catalogs ─▶ sql_drop ─▶ ddl_command_end
 //! ```
 //!
-//! A trigger can veto a change, and its effects must not precede the change. So a statement with a trigger after its start
+//! A trigger can veto a change, and its effects must commit with the change. So a statement with any of these triggers
 //! runs in the client's transaction, not as a job. Only with CONCURRENTLY, which is not atomic in PostgreSQL either, do the
 //! last two events wait for the job, and then fire in a transaction of their own.
 //!
@@ -61,6 +61,7 @@ pub async fn execute(ddl: &mut Ddl<'_>, statement: &Statement, params: &Arc<[Dat
     let changed = before.catalog.changed_objects(&after.catalog);
     let commands = commands::rows(statement, &tag, &ddl.record, (&before, &after), &changed);
     let mut gone = missing_from(&after, &before, &changed);
+    gone.retain(|object| !ddl.record.unreported.contains(&object.descriptor));
     let exists = |context: &Context, object: &ObjectAddress| objects_of(context, object.descriptor).contains(object);
     gone.extend(ddl.record.replaceable.iter().filter(|object| exists(&before, object) && exists(&after, object)));
     let dropped = dropped::rows(&ddl.record, &before, &gone);

@@ -89,6 +89,10 @@ impl EventTriggerDescriptor {
 }
 
 impl DdlEvent {
+    /// The events that a DDL statement can cause.
+    pub const OF_STATEMENTS: [DdlEvent; 4] =
+        [DdlEvent::DdlCommandStart, DdlEvent::TableRewrite, DdlEvent::SqlDrop, DdlEvent::DdlCommandEnd];
+
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
         match self {

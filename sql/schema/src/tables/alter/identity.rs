@@ -62,6 +62,7 @@ pub(super) async fn alter_identity(
             let own = &mut builder.table.columns[position];
             (own.identity, own.sequence_id) = (None, None);
             let table = ddl.put_table(builder.table).await?;
+            ddl.record.unreported.insert(sequence.id);
             return drop_descriptors(ddl, &[sequence.id], false).await.map(|()| table);
         }
         (IdentityChange::Drop(true), None) => ddl.notice(words("is not an identity column, skipping")),
