@@ -58,6 +58,8 @@ pub struct Ddl<'a> {
     pub(crate) activity: Arc<Activity>,
     /// The mode in which the statement locks the tables that it changes.
     pub(crate) lock_mode: LockMode,
+    /// Those tables may have pending trigger events or running queries.
+    pub(crate) allows_use: bool,
     /// The strongest mode in which it has locked each.
     pub(crate) locked: BTreeMap<u32, LockMode>,
     /// The OID of the role that builds indexes in place of their table's owner.
@@ -95,6 +97,7 @@ impl<'a> Ddl<'a> {
             node,
             activity,
             lock_mode: LockMode::AccessExclusive,
+            allows_use: false,
             locked: BTreeMap::new(),
             index_builder: None,
             record: EventRecord::default(),

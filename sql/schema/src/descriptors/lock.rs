@@ -65,7 +65,9 @@ impl Ddl<'_> {
 
     /// Locks the tables and sequences among these objects in order to change them, in one round.
     pub(crate) async fn lock_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
-        ids.iter().filter_map(|id| self.table_by_id(*id)).try_for_each(|table| self.host.check_not_in_use(&table))?;
+        for table in ids.iter().filter_map(|id| self.table_by_id(*id)).filter(|_| !self.allows_use) {
+            self.host.check_not_in_use(&table)?;
+        }
         self.acquire_tables(ids, mode).await
     }
 

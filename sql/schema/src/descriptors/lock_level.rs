@@ -25,6 +25,17 @@ pub(crate) fn of_statement(kind: &StatementKind) -> LockMode {
     }
 }
 
+/// Whether a statement leaves the rows, columns and existing triggers of its tables alone, so that they may have pending
+/// trigger events or running queries.
+pub(crate) fn allows_use(kind: &StatementKind) -> bool {
+    let StatementKind::Object(statement) = kind else { return false };
+    match &**statement {
+        ObjectStatement::Routine(RoutineStatement::CreateTrigger(trigger)) => !trigger.or_replace,
+        ObjectStatement::Access(AccessStatement::Policy(_)) => true,
+        other => of_object_statement(other) <= LockMode::ShareUpdateExclusive,
+    }
+}
+
 fn of_object_statement(statement: &ObjectStatement) -> LockMode {
     match statement {
         ObjectStatement::Access(AccessStatement::Privileges { .. }) => LockMode::AccessShare,
