@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use sql_types::PgType;
 
 use crate::{
-    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pgcrypto, unaccent, uuid_ossp, vector,
+    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pg_trgm, pgcrypto, unaccent, uuid_ossp, vector,
 };
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
@@ -33,11 +33,7 @@ static EXTENSIONS: [Extension; 18] = [
             "track planning and execution statistics of all SQL statements executed",
         )
     },
-    Extension {
-        needs_version_5: false,
-        other_functions: "similarity show_trgm show_limit set_limit word_similarity strict_word_similarity",
-        ..Extension::new(Extension::PG_TRGM, "1.6", "text similarity measurement and index searching based on trigrams")
-    },
+    pg_trgm::EXTENSION,
     pgcrypto::EXTENSION,
     Extension {
         other_functions: "crosstab crosstab2 crosstab3 crosstab4 connectby normal_rand",
