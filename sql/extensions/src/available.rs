@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 use sql_types::PgType;
 
 use crate::{
-    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pg_trgm, pgcrypto, unaccent, uuid_ossp, vector,
+    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pg_trgm, pgcrypto, unaccent, uuid_ossp,
+    vector,
 };
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.

@@ -50,7 +50,8 @@ impl Workload for Notify {
     async fn run(&self, database: &dyn Database, load: Load, recorder: &Recorder) {
         let end = Instant::now() + load.duration;
         let is_over = || Instant::now() >= end && (end.elapsed() > OVERTIME || has_delivery(&recorder.history()));
-        clients::work_until(&Notifiers(AtomicU64::new(0)), database, load, recorder, &is_over).await;
+        let notifiers = Notifiers { next_payload: AtomicU64::new(0), end };
+        clients::work_until(&notifiers, database, load, recorder, &is_over).await;
     }
 
     fn check(&self, history: &History) -> Verdict {
@@ -103,8 +104,11 @@ fn violation(heard: &[&str], sent: &BTreeMap<&str, Sent>) -> Option<String> {
     Some(format!("{missing} is missing from {heard:?}"))
 }
 
-/// Holds the next payload.
-struct Notifiers(AtomicU64);
+struct Notifiers {
+    next_payload: AtomicU64,
+    /// When the overtime begins.
+    end: Instant,
+}
 
 #[async_methods]
 impl Clients for Notifiers {
@@ -112,11 +116,15 @@ impl Clients for Notifiers {
         if number < LISTENERS {
             return Step { f: "read", value: Value::Null };
         }
-        Step { f: "notify", value: json!(self.0.fetch_add(1, Ordering::Relaxed).to_string()) }
+        Step { f: "notify", value: json!(self.next_payload.fetch_add(1, Ordering::Relaxed).to_string()) }
     }
 
     async fn execute(&self, client: &mut dyn Client, step: &Step) -> Result<Done, Trouble> {
         if let Some(payload) = step.value.as_str() {
+            // LISTEN waits for the backlog, which must be able to shrink even without batches.
+            if Instant::now() >= self.end {
+                tokio::time::sleep(READ_INTERVAL).await;
+            }
             client.run(&format!("NOTIFY news, '{payload}'")).await?;
             return Ok(Done::Ok(step.value.clone()));
         }
