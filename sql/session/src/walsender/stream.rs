@@ -19,7 +19,7 @@ use sql_changes::Lsn;
 use sql_context::{CancelToken, SessionBase};
 use sql_decoding::{Output, Plugin, PluginOption};
 use sql_error::SqlError;
-use sql_slots::{Claim, Event, Reader, Slots};
+use sql_slots::{Claim, Event, Reader};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -77,7 +77,7 @@ impl ChangeStream {
         let decoder = Decoder { shared: shared.clone(), reader, plugin, context, announced: None };
         let (flushed, updates) = watch::channel(slot.confirmed);
         let ending = CancelToken::new();
-        let confirmer = confirm(shared.slots.clone(), claim.clone(), updates, ending.clone());
+        let confirmer = confirm(claim.clone(), updates, ending.clone());
         let timeout_ms = settings.settings.integer("wal_sender_timeout").filter(|ms| *ms > 0);
         Ok(ChangeStream {
             shared: shared.clone(),
@@ -127,8 +127,9 @@ impl ChangeStream {
 
     /// Records a status update. The slot advances to its flush position in the background.
     pub fn receive(&mut self, feedback: Feedback) {
-        let flushed = Lsn(feedback.positions[1]);
-        if flushed.0 > 0 && flushed != *self.flushed.borrow() {
+        // A later position may be one of another server, and would make the slot skip unsent changes.
+        let flushed = Lsn(feedback.positions[1].min(self.position()));
+        if flushed > *self.flushed.borrow() {
             self.flushed.send_replace(flushed);
         }
         self.progress.received(feedback, self.now_micros());
@@ -157,16 +158,10 @@ impl ChangeStream {
 }
 
 /// Ends after the last update, once its sender is dropped.
-async fn confirm(
-    slots: Arc<Slots>,
-    claim: Arc<Claim>,
-    mut updates: watch::Receiver<Lsn>,
-    ending: CancelToken,
-) -> Result<(), SqlError> {
+async fn confirm(claim: Arc<Claim>, mut updates: watch::Receiver<Lsn>, ending: CancelToken) -> Result<(), SqlError> {
     while updates.changed().await.is_ok() {
         let flushed = *updates.borrow_and_update();
-        // A position beyond the end would make the slot skip future changes.
-        claim.confirm(flushed.min(slots.sequenced_lsn().await?)).await?;
+        claim.confirm(flushed).await?;
         let _ = tokio::time::timeout(CONFIRM_INTERVAL, ending.cancelled()).await;
     }
     Ok(())

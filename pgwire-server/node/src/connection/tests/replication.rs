@@ -71,6 +71,8 @@ fn a_stream_resumes_after_the_confirmed_transaction() {
         let (first, end) = next_transaction(&mut client).await;
         assert_eq!([first, next_transaction(&mut client).await.0], ["BRIIC", "BDC"]);
         confirm(&mut client, end).await;
+        // pg-logical-replication acknowledges a Relation message, which has no position, like this.
+        confirm(&mut client, 1).await;
         stop(&mut client).await;
 
         let mut next = consumer(&shared).await;
@@ -91,6 +93,23 @@ fn positions_of_another_server_skip_nothing() {
         client.ask("INSERT INTO t VALUES (1)").await;
         start(&mut client).await;
         assert_eq!(next_transaction(&mut client).await.0, "BRIC");
+    });
+}
+
+#[test]
+fn a_confirmation_does_not_pass_unsent_changes() {
+    in_runtime(async {
+        let (_shared, mut client) = with_slot().await;
+        // The transaction is larger than all buffers, so its commit cannot be sent before the client reads.
+        client.ask("INSERT INTO t SELECT generate_series(1, 20000)").await;
+        client.ask("SELECT pg_current_wal_lsn()").await;
+        start(&mut client).await;
+        confirm(&mut client, u64::MAX).await;
+        stop(&mut client).await;
+
+        client.ask("DELETE FROM t WHERE id = 1").await;
+        start(&mut client).await;
+        assert_eq!(next_transaction(&mut client).await.0.matches('I').count(), 20000);
     });
 }
 
