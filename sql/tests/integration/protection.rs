@@ -61,6 +61,27 @@ async fn a_query_with_known_tables_moves_from_the_heartbeat_to_a_record() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_imported_snapshot_is_protected_until_its_transaction_ends() {
+    let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
+    let nodes = nodes_behind(1, 1, SqlSettings::default(), tasks.clone(), tasks, |_, range| range).await;
+    let mut client = session(&nodes[0]).await;
+    run(&mut client, "CREATE TABLE t AS SELECT 1 AS n").await.expect("created");
+    let exported = run(&mut client, "SELECT pg_export_snapshot()").await.expect("exported");
+    let name = exported[0][0].as_str().expect("text");
+    let snapshot_ns: u64 = name.split('.').next().and_then(|wall| wall.parse().ok()).expect("a timestamp");
+
+    sleep(Duration::from_secs(2)).await;
+    run(&mut client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await.expect("begun");
+    let import = format!("SET TRANSACTION SNAPSHOT '{name}'");
+    for (text, is_protected) in [(&*import, true), ("CREATE TABLE copy AS SELECT * FROM t", true), ("COMMIT", false)] {
+        run(&mut client, text).await.expect(text);
+        sleep(Duration::from_secs(2)).await;
+        let protected = PROTECTED.take().pop().expect("the node protects something");
+        assert_eq!(protected.wall_ns <= snapshot_ns, is_protected, "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_index_that_the_catalog_has_is_not_cleared_whatever_the_dropped_list_says() {
     let tasks = Tasks::deterministic(tokio::runtime::Handle::current());
     let config = node_configs(1, 1, SqlSettings::default(), tasks.clone(), tasks, |_, range| range).remove(0);

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use sql_bind::Binder;
 use sql_bind::tree::{EvalContext, Expr};
-use sql_catalog::CutOff;
+use sql_catalog::{CutOff, Pin};
 use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
@@ -53,6 +53,8 @@ pub(super) struct ImportedSnapshot {
     pub time: Arc<ast::Expr>,
     /// The client has not declared the transaction READ ONLY.
     pub may_write: bool,
+    /// Holds back garbage collection, also before the first query and between two `CREATE TABLE AS`.
+    _pin: Box<Pin>,
 }
 
 /// Where one attempt at a historical transaction reads.
@@ -200,7 +202,9 @@ impl Session {
             Some(AsOf { asked: text, timestamp, bound, steps: 0, may_predate_catalog: false, locks_tables: true });
         if matches!(**statement.kind, StatementKind::SetTransactionTime { is_snapshot: true }) {
             let may_write = !self.modes().is_read_only;
-            self.open.imported_snapshot = Some(ImportedSnapshot { time: asked.clone(), may_write });
+            let pin = Box::new(Pin::new(&self.shared.manager, &self.activity));
+            pin.reads_from(timestamp);
+            self.open.imported_snapshot = Some(ImportedSnapshot { time: asked.clone(), may_write, _pin: pin });
         }
         self.force_read_only(true);
         Ok(())
