@@ -2,6 +2,7 @@
 
 use sql_catalog::pg_catalog::Context;
 use sql_changes::Lsn;
+use sql_context::memory::Hold;
 use sql_error::SqlError;
 use sql_slots::Event;
 
@@ -21,7 +22,7 @@ pub trait Plugin: Send {
 }
 
 /// One message for a consumer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Output {
     /// The position of the change. That of a commit is the end of its transaction.
     pub lsn: Lsn,
@@ -31,11 +32,13 @@ pub struct Output {
     pub data: Vec<u8>,
     /// It only prepares the next message, so the replication protocol sends it without a position.
     pub is_preamble: bool,
+    /// Counts a message that holds a whole transaction in the consumer's memory. Keep it until the message is sent.
+    pub memory: Option<Hold>,
 }
 
 impl Output {
     /// A message that is not a preamble.
     pub fn new(lsn: Lsn, xid: u32, data: Vec<u8>) -> Self {
-        Output { lsn, xid, data, is_preamble: false }
+        Output { lsn, xid, data, is_preamble: false, memory: None }
     }
 }

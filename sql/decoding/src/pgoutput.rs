@@ -199,10 +199,11 @@ impl OpenTransaction {
         let xid = self.commit.xid;
         if !std::mem::replace(&mut self.is_begin_sent, true) {
             let origin = self.origin.as_deref().map(|origin| messages::origin(origin, sink.encoding())).transpose()?;
-            sink.out.push(Output { lsn, xid, data: messages::begin(&self.commit), is_preamble: origin.is_some() });
+            let begin = Output::new(lsn, xid, messages::begin(&self.commit));
+            sink.out.push(Output { is_preamble: origin.is_some(), ..begin });
             sink.out.extend(origin.map(|data| Output::new(lsn, xid, data)));
         }
-        sink.out.push(Output { lsn, xid, data, is_preamble });
+        sink.out.push(Output { is_preamble, ..Output::new(lsn, xid, data) });
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 use sql_catalog::CaptureScope;
 use sql_catalog::pg_catalog::Context;
+use sql_context::memory::ClientMemory;
 use sql_error::{SqlError, code};
 
 use crate::output::{Plugin, PluginOption};
@@ -20,14 +21,14 @@ pub fn scope_of(plugin: &str) -> Result<CaptureScope, SqlError> {
     }
 }
 
-/// Starts a plugin for one reader.
+/// Starts a plugin for one reader, whose `memory` counts what the plugin buffers.
 ///
 /// # Errors
 /// 58P01 for an unknown plugin; 22023, 42601 or 0A000 for its options.
-pub fn open(plugin: &str, options: &[PluginOption], context: &Context) -> Result<Box<dyn Plugin>, SqlError> {
+pub fn open(plugin: &str, options: &[PluginOption], context: &Context, memory: &ClientMemory) -> Result<Box<dyn Plugin>, SqlError> {
     match plugin {
         "pgoutput" => Ok(Box::new(Pgoutput::open(options, context)?)),
-        "wal2json" => Ok(Box::new(Wal2json::open(options)?)),
+        "wal2json" => Ok(Box::new(Wal2json::open(options, memory)?)),
         _ => Err(unknown(plugin)),
     }
 }

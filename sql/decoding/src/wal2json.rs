@@ -11,6 +11,7 @@ mod table;
 use bytes::Bytes;
 use sql_catalog::pg_catalog::Context;
 use sql_changes::{Entry, LogicalMessage, Lsn, RecordedTable, Rows, Truncate};
+use sql_context::memory::{ClientMemory, Hold};
 use sql_error::{SqlError, code};
 use sql_slots::{Commit, Event};
 use sql_types::{Datum, PgType};
@@ -22,11 +23,15 @@ use table::{Change, Table, quoted};
 /// The limit of a transaction in format 1, which is one message unless it is written in chunks.
 const TRANSACTION_BYTES_MAX: usize = 256 << 20;
 
+/// Such a message is in memory twice while the connection takes it.
+const TRANSACTION_COPIES: usize = 2;
+
 pub(crate) struct Wal2json {
     options: Options,
     /// The table of the latest rows, and its recorded description.
     table: Option<(Bytes, Table)>,
     transaction: Option<OpenTransaction>,
+    memory: ClientMemory,
 }
 
 struct OpenTransaction {
@@ -38,6 +43,8 @@ struct OpenTransaction {
     has_changes: bool,
     /// The part of format 1 that has not been sent.
     unsent: String,
+    /// Counts `unsent`, and then passes to its message.
+    memory: Option<Hold>,
     /// Non-transactional messages, which are sent after it.
     messages: Vec<(Lsn, LogicalMessage)>,
 }
@@ -50,8 +57,8 @@ struct Writer<'a> {
 }
 
 impl Wal2json {
-    pub fn open(options: &[PluginOption]) -> Result<Self, SqlError> {
-        Ok(Wal2json { options: Options::parse(options)?, table: None, transaction: None })
+    pub fn open(options: &[PluginOption], memory: &ClientMemory) -> Result<Self, SqlError> {
+        Ok(Wal2json { options: Options::parse(options)?, table: None, transaction: None, memory: memory.clone() })
     }
 }
 
@@ -62,7 +69,7 @@ impl Plugin for Wal2json {
 
     fn decode(&mut self, event: &Event, context: &Context, out: &mut Vec<Output>) -> Result<(), SqlError> {
         if let Event::Begin(commit) = event {
-            self.transaction = Some(OpenTransaction::new(*commit, context));
+            self.transaction = Some(OpenTransaction::new(*commit, self.memory.nothing(), context));
         }
         let open = self.transaction.as_mut().ok_or_else(|| SqlError::internal("a change has no transaction"))?;
         let mut writer = Writer { options: &self.options, open, out };
@@ -92,7 +99,7 @@ impl Plugin for Wal2json {
 }
 
 impl OpenTransaction {
-    fn new(commit: Commit, context: &Context) -> Self {
+    fn new(commit: Commit, memory: Hold, context: &Context) -> Self {
         let time = Datum::TimestampTz((commit.timestamp.wall_ns / 1_000).cast_signed());
         let time = quoted(&sql_types::to_text(&time, PgType::TimestampTz, -1, &context.session.types));
         OpenTransaction {
@@ -101,8 +108,18 @@ impl OpenTransaction {
             has_begun: false,
             has_changes: false,
             unsent: String::new(),
+            memory: Some(memory),
             messages: Vec::new(),
         }
+    }
+
+    fn count_unsent(&mut self) -> Result<(), SqlError> {
+        let bytes = self.unsent.len();
+        if bytes > TRANSACTION_BYTES_MAX {
+            let message = "a transaction is too large for one wal2json message";
+            return Err(SqlError::new(code::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.memory.as_mut().map_or(Ok(()), |memory| memory.resize(TRANSACTION_COPIES * bytes))
     }
 }
 
@@ -188,7 +205,8 @@ impl Writer<'_> {
             _ if !self.open.has_begun => {}
             Format::Transactions => {
                 let text = std::mem::take(&mut self.open.unsent) + &format1::end(options);
-                self.send(lsn, text);
+                let output = Output::new(lsn, self.open.commit.xid, text.into_bytes());
+                self.out.push(Output { memory: self.open.memory.take(), ..output });
             }
             Format::Changes if options.includes_transaction => self.send(lsn, self.line("C", lsn).boundary()),
             Format::Changes => {}
@@ -207,12 +225,8 @@ impl Writer<'_> {
     fn append(&mut self, lsn: Lsn, object: &str) -> Result<(), SqlError> {
         let is_first = !std::mem::replace(&mut self.open.has_changes, true);
         self.open.unsent += &format1::element(self.options, object, is_first);
-        if self.open.unsent.len() > TRANSACTION_BYTES_MAX && !self.options.writes_in_chunks {
-            return Err(SqlError::new(
-                code::PROGRAM_LIMIT_EXCEEDED,
-                "a transaction is too large for one wal2json message",
-            )
-            .hint("Use format-version 2, or write-in-chunks."));
+        if !self.options.writes_in_chunks {
+            self.open.count_unsent().map_err(|error| error.hint("Use format-version 2, or write-in-chunks."))?;
         }
 
         self.end_chunk(lsn);

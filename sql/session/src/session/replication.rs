@@ -205,7 +205,7 @@ async fn start_stream(
     }
 
     let claim = session.claim_slot(name).await?;
-    let stream = ChangeStream::start(&session.shared, session.settings.base(), &claim, start, options);
+    let stream = ChangeStream::start(&session.shared, session.settings.base(), &session.memory, &claim, start, options);
     if stream.is_err() {
         release_slot(claim).await;
     }

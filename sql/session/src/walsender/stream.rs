@@ -16,6 +16,7 @@ use std::time::Duration;
 use clock::TimeSlice;
 use sql_catalog::pg_catalog::Context;
 use sql_changes::Lsn;
+use sql_context::memory::{ClientMemory, Hold};
 use sql_context::{CancelToken, SessionBase};
 use sql_decoding::{Output, Plugin, PluginOption};
 use sql_error::SqlError;
@@ -56,6 +57,8 @@ pub struct ChangeStream {
     confirmer: Option<JoinHandle<Result<(), SqlError>>>,
     ending: CancelToken,
     progress: Progress,
+    /// Counts the messages in the connection's buffer.
+    buffered: Vec<Hold>,
     timeout: Option<Duration>,
 }
 
@@ -63,13 +66,14 @@ impl ChangeStream {
     pub(crate) fn start(
         shared: &Arc<Shared>,
         settings: &Arc<SessionBase>,
+        memory: &ClientMemory,
         claim: &Arc<Claim>,
         start: Lsn,
         options: &[PluginOption],
     ) -> Result<Self, SqlError> {
         let slot = claim.slot();
         let context = context_of(shared, settings);
-        let plugin = sql_decoding::open(&slot.plugin, options, &context)?;
+        let plugin = sql_decoding::open(&slot.plugin, options, &context, memory)?;
         let reader = claim.read(start);
         let progress = Progress::start(settings.activity.clone(), reader.position().0);
 
@@ -88,6 +92,7 @@ impl ChangeStream {
             confirmer: Some(shared.tasks.spawn("confirm changes", confirmer)),
             ending,
             progress,
+            buffered: Vec::new(),
             timeout: timeout_ms.map(|ms| Duration::from_millis(ms as u64)),
         })
     }
@@ -97,8 +102,12 @@ impl ChangeStream {
     /// # Errors
     /// When the slot is lost or taken over, or a change cannot be read or decoded.
     pub async fn next(&mut self, has_room: bool) -> Result<ChangeBatch, SqlError> {
+        if has_room {
+            self.buffered.clear();
+        }
+
         let confirmer = self.confirmer.as_mut().ok_or_else(stopped)?;
-        let batch = tokio::select! {
+        let mut batch = tokio::select! {
             biased;
             result = confirmer => {
                 self.confirmer = None;
@@ -106,6 +115,7 @@ impl ChangeStream {
             }
             batch = self.batches.recv(), if has_room => batch.ok_or_else(stopped)??,
         };
+        self.buffered.extend(batch.outputs.iter_mut().filter_map(|output| output.memory.take()));
         self.progress.sent(batch.position, batch.is_caught_up, batch.last_commit);
         Ok(batch)
     }

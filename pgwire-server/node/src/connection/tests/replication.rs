@@ -114,6 +114,33 @@ fn a_confirmation_does_not_pass_unsent_changes() {
 }
 
 #[test]
+fn a_wal2json_transaction_needs_memory_unless_it_is_sent_in_chunks() {
+    in_runtime(async {
+        let shared = node(16 << 20).await;
+        let mut client = consumer(&shared).await;
+        client.ask("CREATE TABLE t (body text)").await;
+        client.ask("CREATE_REPLICATION_SLOT feed LOGICAL wal2json").await;
+        // JSON needs six bytes for each of these characters.
+        let inserted = client.ask("INSERT INTO t SELECT repeat(chr(1), 10000) FROM generate_series(1, 200)").await;
+        assert_eq!(inserted, ["INSERT 0 200", "Z"]);
+
+        let start = "START_REPLICATION SLOT feed LOGICAL 0/0";
+        client.query(start).await;
+        assert_eq!(ending(&mut client).await, ["W", "ERROR 53200", "Z"]);
+
+        client.query(&format!("{start} (\"write-in-chunks\" 'on')")).await;
+        loop {
+            let (kind, body) = client.message().await.expect("the stream goes on");
+            assert_ne!(kind, b'E', "{body:?}");
+            if kind == b'd' && body[0] == b'w' && body[25..] == *b"]}" {
+                break;
+            }
+        }
+        stop(&mut client).await;
+    });
+}
+
+#[test]
 fn a_transaction_reads_at_the_snapshot_of_its_slot() {
     in_runtime(async {
         let (shared, mut client) = with_slot().await;

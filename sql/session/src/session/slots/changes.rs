@@ -63,7 +63,7 @@ impl Request {
         let view = session.settings.view(session.view().types.transaction_micros, &catalog);
         let context = Context { catalog, session: Arc::new(view) };
 
-        let mut plugin = sql_decoding::open(&slot.plugin, &self.options, &context)?;
+        let mut plugin = sql_decoding::open(&slot.plugin, &self.options, &context, &session.memory)?;
         if plugin.is_binary() && !self.is_binary() {
             let function = SessionFunction::Slot(self.function).name();
             let message = format!(
