@@ -14,6 +14,9 @@ pub trait Plugin: Send {
     /// Whether its messages are binary rather than text.
     fn is_binary(&self) -> bool;
 
+    /// Takes note of the current catalog. Call it whenever that may have changed, even without an event.
+    fn follow_catalog(&mut self, _context: &Context) {}
+
     /// Appends the messages for an event. `context` has the consumer's settings and the current catalog.
     ///
     /// # Errors

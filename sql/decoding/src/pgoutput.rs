@@ -30,11 +30,16 @@ use messages::RowWriter;
 use options::Options;
 use route::Route;
 
-/// The cache of routes is emptied at this size, because it also holds outdated versions of tables.
+/// Routes and descriptions are forgotten at this size, because they include dropped tables and outdated versions.
 const CACHED_ROUTES: usize = 4096;
 
+#[derive(Default)]
 pub(crate) struct Pgoutput {
     options: Options,
+    /// The consumer's publications that do not exist at present.
+    missing: Vec<String>,
+    /// A missing publication is an error, as in PostgreSQL 15. Version 18 skips it.
+    is_strict: bool,
     /// By the recorded description of a table. `None` if the consumer's publications do not include it.
     routes: BTreeMap<Bytes, Option<Arc<Route>>>,
     /// The last description that was sent of each table.
@@ -59,26 +64,13 @@ struct Sink<'a> {
 
 impl Pgoutput {
     pub fn open(options: &[PluginOption], context: &Context) -> Result<Self, SqlError> {
-        let options = Options::parse(options)?;
-
-        // Unpublished tables are not recorded, so without this a misspelled name might never be reported.
-        for name in options.publications.iter().filter(|name| !publication_exists(name, context)) {
-            context.session.activity.warn(missing_publication(code::WARNING, name));
-        }
-        Ok(Pgoutput::new(options))
+        let is_strict = context.session.settings.postgres_version() == PostgresVersion::V15;
+        let mut plugin = Pgoutput { options: Options::parse(options)?, is_strict, ..Pgoutput::default() };
+        plugin.follow_catalog(context);
+        Ok(plugin)
     }
 
-    fn new(options: Options) -> Self {
-        Pgoutput { options, routes: BTreeMap::new(), described: BTreeMap::new(), transaction: None }
-    }
-
-    /// `is_missing` tells whether a publication must be reported as nonexistent.
-    fn format(
-        &mut self,
-        event: &Event,
-        is_missing: &dyn Fn(&str) -> bool,
-        sink: &mut Sink<'_>,
-    ) -> Result<(), SqlError> {
+    fn format(&mut self, event: &Event, sink: &mut Sink<'_>) -> Result<(), SqlError> {
         let (lsn, entry, origin) = match event {
             Event::Begin(commit) => {
                 let commit = *commit;
@@ -93,11 +85,11 @@ impl Pgoutput {
 
         self.transaction()?.origin.clone_from(origin);
         match entry {
-            Entry::Rows(rows) => match self.cached_route(&rows.table, is_missing)? {
+            Entry::Rows(rows) => match self.cached_route(&rows.table)? {
                 Some(route) => self.send_rows(lsn, rows, &route, sink),
                 None => Ok(()),
             },
-            Entry::Truncate(truncate) => self.send_truncate(lsn, truncate, is_missing, sink),
+            Entry::Truncate(truncate) => self.send_truncate(lsn, truncate, sink),
             Entry::Message(_) if !self.options.sends_messages => Ok(()),
             Entry::Message(message) => self.transaction()?.send_message(lsn, message, sink),
         }
@@ -107,27 +99,24 @@ impl Pgoutput {
         self.transaction.as_mut().ok_or_else(no_transaction)
     }
 
-    fn cached_route(
-        &mut self,
-        table: &Bytes,
-        is_missing: &dyn Fn(&str) -> bool,
-    ) -> Result<Option<Arc<Route>>, SqlError> {
+    fn cached_route(&mut self, table: &Bytes) -> Result<Option<Arc<Route>>, SqlError> {
         if let Some(route) = self.routes.get(table) {
             return Ok(route.clone());
         }
         if self.routes.len() >= CACHED_ROUTES {
             self.routes.clear();
+            self.described.clear();
         }
 
-        let route = self.route(&RecordedTable::from_bytes(table)?, is_missing)?.map(Arc::new);
+        let route = self.route(&RecordedTable::from_bytes(table)?)?.map(Arc::new);
         // A slice would keep the entry's rows in memory.
         self.routes.insert(Bytes::copy_from_slice(table), route.clone());
         Ok(route)
     }
 
-    fn route(&self, table: &RecordedTable, is_missing: &dyn Fn(&str) -> bool) -> Result<Option<Route>, SqlError> {
+    fn route(&self, table: &RecordedTable) -> Result<Option<Route>, SqlError> {
         let is_recorded = |name: &str| table.publications.iter().any(|publication| publication.name == name);
-        match self.options.publications.iter().find(|name| !is_recorded(name) && is_missing(name)) {
+        match self.missing.iter().find(|name| self.is_strict && !is_recorded(name)) {
             Some(name) => Err(missing_publication(code::UNDEFINED_OBJECT, name)),
             None => Route::of(table, &self.options.publications),
         }
@@ -148,16 +137,10 @@ impl Pgoutput {
         Ok(())
     }
 
-    fn send_truncate(
-        &mut self,
-        lsn: Lsn,
-        truncate: &Truncate,
-        is_missing: &dyn Fn(&str) -> bool,
-        sink: &mut Sink<'_>,
-    ) -> Result<(), SqlError> {
+    fn send_truncate(&mut self, lsn: Lsn, truncate: &Truncate, sink: &mut Sink<'_>) -> Result<(), SqlError> {
         let mut relations = Vec::new();
         for table in &truncate.tables {
-            if let Some(route) = self.route(table, is_missing)?.filter(Route::sends_truncate) {
+            if let Some(route) = self.route(table)?.filter(Route::sends_truncate) {
                 self.describe(lsn, &route.target, sink)?;
                 relations.push(route.target.id);
             }
@@ -185,11 +168,19 @@ impl Plugin for Pgoutput {
         true
     }
 
+    fn follow_catalog(&mut self, context: &Context) {
+        let names = self.options.publications.iter();
+        let missing = Vec::from_iter(names.filter(|name| !publication_exists(name, context)).cloned());
+
+        // Unpublished tables are not recorded, so there may never be a change at which to report it.
+        for name in missing.iter().filter(|name| !self.missing.contains(name)) {
+            context.session.activity.warn(missing_publication(code::WARNING, name));
+        }
+        self.missing = missing;
+    }
+
     fn decode(&mut self, event: &Event, context: &Context, out: &mut Vec<Output>) -> Result<(), SqlError> {
-        // PostgreSQL 18 skips a publication that does not exist.
-        let is_strict = context.session.settings.postgres_version() == PostgresVersion::V15;
-        let is_missing = |name: &str| is_strict && !publication_exists(name, context);
-        self.format(event, &is_missing, &mut Sink { settings: &context.session.types, out })
+        self.format(event, &mut Sink { settings: &context.session.types, out })
     }
 }
 

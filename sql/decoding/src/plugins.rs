@@ -25,7 +25,12 @@ pub fn scope_of(plugin: &str) -> Result<CaptureScope, SqlError> {
 ///
 /// # Errors
 /// 58P01 for an unknown plugin; 22023, 42601 or 0A000 for its options.
-pub fn open(plugin: &str, options: &[PluginOption], context: &Context, memory: &ClientMemory) -> Result<Box<dyn Plugin>, SqlError> {
+pub fn open(
+    plugin: &str,
+    options: &[PluginOption],
+    context: &Context,
+    memory: &ClientMemory,
+) -> Result<Box<dyn Plugin>, SqlError> {
     match plugin {
         "pgoutput" => Ok(Box::new(Pgoutput::open(options, context)?)),
         "wal2json" => Ok(Box::new(Wal2json::open(options, memory)?)),

@@ -93,8 +93,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     send_keepalive(&mut self.framed, stream, true);
                 }
                 batch = stream.next(has_room) => {
-                    send_batch(&mut self.framed, stream, &batch?);
+                    // A consumer may stop at the keepalive that ends the batch.
                     self.send_notices();
+                    send_batch(&mut self.framed, stream, &batch?);
                 }
             }
         }

@@ -47,11 +47,11 @@ fn rows(table: &RecordedTable, changes: Vec<RowChange>) -> Entry {
 /// Decodes one transaction for a consumer of the publications `a` and `b`.
 fn decode(entries: Vec<Entry>) -> Result<Vec<Output>, SqlError> {
     let options = Options { publications: vec!["a".into(), "b".into()], sends_messages: true, ..Options::default() };
-    let (mut plugin, mut out) = (Pgoutput::new(options), Vec::new());
+    let (mut plugin, mut out) = (Pgoutput { options, ..Pgoutput::default() }, Vec::new());
     let entries = (1..).zip(entries).map(|(at, entry)| Event::Entry { lsn: Lsn(100 * at), entry, origin: None });
 
     for event in [Event::Begin(commit())].into_iter().chain(entries).chain([Event::Commit(commit())]) {
-        plugin.format(&event, &|_| false, &mut Sink { settings: &TypeSettings::default(), out: &mut out })?;
+        plugin.format(&event, &mut Sink { settings: &TypeSettings::default(), out: &mut out })?;
     }
     Ok(out)
 }

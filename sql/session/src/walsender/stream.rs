@@ -38,7 +38,7 @@ const CONFIRM_INTERVAL: Duration = Duration::from_millis(250);
 /// Messages for a consumer.
 #[derive(Debug, Default)]
 pub struct ChangeBatch {
-    /// In order. There are none if only the position has advanced.
+    /// In order. There are none if only the position has advanced, or the session has a warning.
     pub outputs: Vec<Output>,
     /// The log has nothing more for now.
     pub is_caught_up: bool,
@@ -199,12 +199,14 @@ impl Decoder {
     async fn send_batches(&mut self, batches: &mpsc::Sender<Result<ChangeBatch, SqlError>>) -> SqlError {
         loop {
             let mut batch = ChangeBatch::default();
+            self.follow_catalog();
             let result = self.fill(&mut batch).await;
 
             // The changes before an error are sent too, so that the consumer stops right at it.
             let is_caught_up = batch.is_caught_up;
             let state = Some((batch.position, is_caught_up));
-            if std::mem::replace(&mut self.announced, state) != state || !batch.outputs.is_empty() {
+            let has_warnings = !self.context.session.activity.state.lock().warnings.is_empty();
+            if std::mem::replace(&mut self.announced, state) != state || !batch.outputs.is_empty() || has_warnings {
                 let _ = batches.send(Ok(batch)).await;
             }
             match result {
@@ -236,9 +238,7 @@ impl Decoder {
     /// Returns the size of the event's messages.
     fn decode(&mut self, event: &Event, batch: &mut ChangeBatch) -> Result<usize, SqlError> {
         match event {
-            Event::Begin(_) if !Arc::ptr_eq(&self.context.catalog, &self.shared.manager.current()) => {
-                self.context = context_of(&self.shared, &self.context.session.base);
-            }
+            Event::Begin(_) => self.follow_catalog(),
             Event::Commit(commit) => {
                 assert!(
                     batch.position <= commit.commit_lsn.0,
@@ -248,12 +248,19 @@ impl Decoder {
                 );
                 batch.last_commit = Some((commit.end_lsn.0, (commit.timestamp.wall_ns / 1_000).cast_signed()));
             }
-            Event::Begin(_) | Event::Entry { .. } => {}
+            Event::Entry { .. } => {}
         }
 
         let before = batch.outputs.len();
         self.plugin.decode(event, &self.context, &mut batch.outputs)?;
         Ok(batch.outputs[before..].iter().map(|output| output.data.len()).sum())
+    }
+
+    fn follow_catalog(&mut self) {
+        if !Arc::ptr_eq(&self.context.catalog, &self.shared.manager.current()) {
+            self.context = context_of(&self.shared, &self.context.session.base);
+            self.plugin.follow_catalog(&self.context);
+        }
     }
 }
 

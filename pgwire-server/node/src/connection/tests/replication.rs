@@ -155,6 +155,17 @@ fn a_transaction_reads_at_the_snapshot_of_its_slot() {
 }
 
 #[test]
+fn an_idle_consumer_is_warned_when_its_publication_is_dropped() {
+    in_runtime(async {
+        let (shared, mut client) = with_slot().await;
+        start(&mut client).await;
+        Client::connect(&shared).await.ask("DROP PUBLICATION p").await;
+        assert_eq!(client.until(b'N').await.last().map(String::as_str), Some("N"));
+        stop(&mut client).await;
+    });
+}
+
+#[test]
 fn a_stream_is_listed_and_can_be_cancelled() {
     in_runtime(async {
         let (shared, mut client) = with_slot().await;
