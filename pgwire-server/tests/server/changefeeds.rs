@@ -147,3 +147,21 @@ async fn a_changefeed_sends_only_what_its_owner_may_read() -> Result<()> {
     assert_eq!(admin.query("SELECT slot_name FROM pg_replication_slots", &[]).await?.len(), 1);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_deferrable_primary_key_is_no_key() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start(data.path()).await?;
+    let client = node.connect().await?;
+    let setup = "CREATE TABLE t (k int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, v text);
+                 ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 'old')";
+    client.batch_execute(setup).await?;
+    client.batch_execute("CREATE CHANGEFEED FOR t INTO 'nodelocal://1/t' WITH batch_interval = '0s'").await?;
+
+    // A consumer that went by `k` would end up without the new row.
+    client.batch_execute("INSERT INTO t VALUES (1, 'new'); DELETE FROM t WHERE v = 'old'").await?;
+    let directory = data.path().join("extern/t");
+    eventually(async || messages_in(&directory).is_ok_and(|messages| messages.len() == 3)).await?;
+    assert_eq!(messages_in(&directory)?, [r#"r null "old""#, r#"c null "new""#, "d null null"]);
+    Ok(())
+}

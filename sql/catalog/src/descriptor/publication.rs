@@ -141,11 +141,14 @@ impl TableDescriptor {
             Some('i') => self.all_indexes().find(|index| index.is_replica_identity),
             Some(_) => None,
         };
-        index.filter(|index| index.deferrability == Deferrability::NotDeferrable && self.has_visible_key(index))
+        index.filter(|index| self.identifies_rows(index))
     }
 
-    /// Whether an index was declared without hidden columns. Consumers never get those, and the others need not be unique.
-    pub fn has_visible_key(&self, index: &IndexDescriptor) -> bool {
-        index.declared_columns().iter().all(|part| self.column_by_id(part.column_id).is_some_and(|own| !own.hidden))
+    /// Whether a unique index tells rows apart after every change, by the columns that consumers get. A deferrable one
+    /// has duplicates within a transaction, and hidden columns are never sent.
+    pub fn identifies_rows(&self, index: &IndexDescriptor) -> bool {
+        let is_visible = |id: u32| self.column_by_id(id).is_some_and(|column| !column.hidden);
+        index.deferrability == Deferrability::NotDeferrable
+            && index.declared_columns().iter().all(|part| is_visible(part.column_id))
     }
 }

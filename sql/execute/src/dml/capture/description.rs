@@ -90,7 +90,7 @@ fn relation_of(table: &Table, names: &Context) -> Relation {
     let is_in = |index: Option<&IndexDescriptor>, id: u32| {
         index.is_some_and(|index| index.declared_columns().iter().any(|part| part.column_id == id))
     };
-    let primary_key = table.primary_constraint().filter(|index| table.has_visible_key(index));
+    let primary_key = table.primary_constraint().filter(|index| table.identifies_rows(index));
     let columns = sent_columns(table).map(|(_, column)| {
         let ty = column.full_type().declared();
         let type_modifier = if column.domain.is_some() { -1 } else { column.typmod };

@@ -76,7 +76,7 @@ async fn create(
     };
     let mut keyless = request.tables.clone();
     keyless.retain(|table| {
-        !table.primary_constraint().is_some_and(|index| table.has_visible_key(index))
+        !table.primary_constraint().is_some_and(|index| table.identifies_rows(index))
             && !table.has_full_identity()
             && table.identity_index().is_none()
     });
@@ -85,7 +85,8 @@ async fn create(
     let id = node.jobs.create(&transaction, sql_changefeed::prepare(&node, &catalog, request).await?).await?;
     for table in keyless {
         let message = format!("updates and deletes of \"{}\" will not identify their rows", table.name);
-        session.warning(SqlError::new(code::WARNING, message).hint("Add a primary key, or set REPLICA IDENTITY FULL."));
+        let hint = "Add a primary key that is not deferrable, or set REPLICA IDENTITY FULL.";
+        session.warning(SqlError::new(code::WARNING, message).hint(hint));
     }
     Ok(backup::job_starting(session, id, "CREATE CHANGEFEED"))
 }
