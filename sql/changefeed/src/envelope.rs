@@ -112,7 +112,8 @@ impl Encoder {
             // Consumers route by key, so the old one needs a message of its own.
             (Some(old), Some(new)) if self.fields.iter().any(|f| f.is_key && old[f.position] != new[f.position]) => {
                 self.message(out, source, 'd', Some(old), None)?;
-                self.message(out, source, 'c', None, Some(new))?;
+                // Keys such as 1.0 and 1.00 are equal to a consumer, which would take an equal LSN for a duplicate.
+                self.message(out, Source { lsn: source.lsn + 1, ..source }, 'c', None, Some(new))?;
                 return Ok(2);
             }
             (Some(old), Some(new)) => {

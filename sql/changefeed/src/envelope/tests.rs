@@ -51,4 +51,5 @@ fn a_new_key_is_a_delete_and_an_insert() {
     let parts =
         Vec::from_iter(messages.iter().map(|message| json!([message["op"], message["key"], message["before"]])));
     assert_eq!(parts, [json!(["d", {"c0": 1}, {"c0": 1}]), json!(["c", {"c0": 2}, null])]);
+    assert_eq!(Vec::from_iter(messages.iter().map(|message| message["source"]["lsn"].as_u64())), [Some(40), Some(41)]);
 }
