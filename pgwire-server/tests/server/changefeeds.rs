@@ -165,3 +165,24 @@ async fn a_deferrable_primary_key_is_no_key() -> Result<()> {
     assert_eq!(messages_in(&directory)?, [r#"r null "old""#, r#"c null "new""#, "d null null"]);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_streamed_table_gets_no_unlogged_partition() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start(data.path()).await?;
+    let client = node.connect().await?;
+    let setup = "CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k); CREATE UNLOGGED TABLE loose (k int NOT NULL);
+                 CREATE TABLE one PARTITION OF t FOR VALUES IN (1)";
+    client.batch_execute(setup).await?;
+    client.batch_execute("CREATE CHANGEFEED FOR t INTO 'nodelocal://1/t'").await?;
+
+    for statement in [
+        "CREATE UNLOGGED TABLE rest PARTITION OF t DEFAULT",
+        "ALTER TABLE t ATTACH PARTITION loose DEFAULT",
+        "ALTER TABLE one SET UNLOGGED",
+    ] {
+        let error = client.batch_execute(statement).await.err().context(statement)?;
+        assert_eq!(error.code().map(|code| code.code()), Some("55000"), "{statement}");
+    }
+    Ok(())
+}

@@ -15,6 +15,7 @@ use crate::indexes::storage_parameters::{self, Target};
 use crate::names::{exists_already, target_schema};
 use crate::objects::row_id::set_row_id_key;
 use crate::objects::temporary::place_object;
+use crate::tables::alter::tuning::check_new_partition;
 use crate::tables::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::tables::foreign_key::put_foreign_key;
 use crate::tables::inheritance::{check_parent, check_persistence, invalid_object};
@@ -96,6 +97,7 @@ async fn set_bound(
     let parent = find_table(&catalog, &ddl.view(), &name_parts(name)?)?;
     ddl.roles().require_ownership(parent.securable())?;
     check_persistence(&catalog, &parent, table, "create")?;
+    check_new_partition(&parent, table, &catalog)?;
 
     let affected = [vec![parent.id], partition_bound::default_tree(&catalog, parent.id)].concat();
     ddl.lock_tables(&affected, LockMode::AccessExclusive).await?;
