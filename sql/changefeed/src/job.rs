@@ -75,10 +75,14 @@ async fn begin(node: &Node, slots: &Slots, job: &Job, definition: &Definition) -
         database: definition.database,
         plugin: PLUGIN.to_owned(),
         scope: CaptureScope::Tables(definition.table_ids()),
-        is_temporary: false,
+        is_temporary: true,
         pid: 0,
     };
     let (claim, snapshot) = slots.create(slot).await?;
+
+    // If this attempt is still the job's, every later one sees the slot. Otherwise the job may have ended without it.
+    job.progress().await?;
+    claim.persist().await?;
 
     let first_lsn = claim.slot().confirmed.0;
     let start =

@@ -42,6 +42,14 @@ impl Claim {
         self.lease.check()
     }
 
+    /// Makes a temporary slot permanent.
+    ///
+    /// # Errors
+    /// 55006 if it was dropped or taken over.
+    pub async fn persist(&self) -> Result<(), SqlError> {
+        self.lease.update(|slot| slot.is_temporary = false).await
+    }
+
     /// Reads the transactions that commit at or above both `start` and the confirmed position.
     pub fn read(&self, start: Lsn) -> Reader {
         let Slot { database, confirmed, .. } = self.slot();
