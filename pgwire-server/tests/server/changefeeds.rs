@@ -186,3 +186,21 @@ async fn a_streamed_table_gets_no_unlogged_partition() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn the_path_of_a_webhook_is_a_credential() -> Result<()> {
+    let (data, (receiver, url)) = (TempDir::new()?, Receiver::start().await?);
+    let node = Node::start(data.path()).await?;
+    let client = node.connect().await?;
+    client.batch_execute("CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a')").await?;
+    client.batch_execute(&format!("CREATE EXTERNAL CONNECTION hook AS '{url}/revoked'")).await?;
+    client.batch_execute("CREATE CHANGEFEED FOR t INTO 'external://hook' WITH webhook_auth_header = 'sesame'").await?;
+    await_error(&client, "running", "404").await?;
+
+    let shown = client.query_one("SHOW EXTERNAL CONNECTIONS", &[]).await?;
+    assert_eq!(Some(shown.get::<_, &str>("connection_uri")), url.strip_suffix("/in"));
+
+    client.batch_execute(&format!("ALTER EXTERNAL CONNECTION hook AS '{url}'")).await?;
+    eventually(async || receiver.messages() == [r#"r {"k":1} "a""#]).await?;
+    Ok(())
+}

@@ -27,8 +27,8 @@ pub(crate) struct Sink<'a> {
     /// Files sort by changefeed, attempt and batch. An attempt begins at or before the end of what its predecessors
     /// have delivered, so even the late files of a replaced worker leave no gap and hold nothing out of order.
     file_prefix: String,
-    /// Opened again after a failure, in case its external connection has new credentials.
-    webhook: Option<Webhook>,
+    /// With its URL, which changes when an external connection gets new credentials.
+    webhook: Option<(String, Webhook)>,
 }
 
 impl<'a> Sink<'a> {
@@ -46,13 +46,12 @@ impl<'a> Sink<'a> {
             return self.node.destinations.open(&self.definition.sink)?.put(&name, batch.lines.clone()).await;
         };
 
+        let url = self.node.destinations.webhook_url(&self.definition.sink).await?;
         let webhook = match self.webhook.take() {
-            Some(webhook) => webhook,
-            None => open_webhook(self.node, &self.definition.sink, options).await?,
+            Some((opened, webhook)) if opened == url => webhook,
+            _ => open_webhook(&url, options)?,
         };
-        webhook.post(request_body(&batch.lines)).await?;
-        self.webhook = Some(webhook);
-        Ok(())
+        self.webhook.insert((url, webhook)).1.post(request_body(&batch.lines)).await
     }
 }
 
@@ -60,7 +59,7 @@ impl<'a> Sink<'a> {
 pub(crate) async fn probe(node: &Node, definition: &Definition) -> Result<(), SqlError> {
     let url = &definition.sink;
     if let Some(options) = &definition.webhook {
-        return open_webhook(node, url, options).await.map(drop);
+        return open_webhook(&node.destinations.webhook_url(url).await?, options).map(drop);
     }
 
     let refusal = |_| SqlError::denied("a node with an encrypted store does not accept the files of changefeeds");
@@ -71,9 +70,8 @@ pub(crate) async fn probe(node: &Node, definition: &Definition) -> Result<(), Sq
     Patience::Statement.scope(destination.children("probe")).await.map(drop)
 }
 
-async fn open_webhook(node: &Node, url: &str, options: &WebhookOptions) -> Result<Webhook, SqlError> {
-    let timeout = Duration::from_millis(options.timeout_ms);
-    node.destinations.open_webhook(url, options.auth_header.as_deref(), timeout).await
+fn open_webhook(url: &str, options: &WebhookOptions) -> Result<Webhook, SqlError> {
+    Webhook::new(url, options.auth_header.as_deref(), Duration::from_millis(options.timeout_ms))
 }
 
 /// `{"payload":[message, …],"length":count}`.

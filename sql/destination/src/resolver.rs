@@ -4,7 +4,6 @@
 //! apply at once on every node.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use object_store::path::Path;
@@ -18,7 +17,7 @@ use crate::destinations::Destinations;
 use crate::privilege::{Usage, authorize};
 use crate::request::{FileRequest, FileResponse};
 use crate::retry::Failure;
-use crate::webhook::{self, Webhook};
+use crate::webhook;
 
 const SCHEME: &str = "external://";
 
@@ -116,22 +115,17 @@ impl Resolver {
         }
     }
 
-    /// Opens a webhook without contacting it. REQUIRES: [`Resolver::authorize`] has accepted the URL.
+    /// The URL for [`Webhook::new`](crate::Webhook::new). REQUIRES: [`Resolver::authorize`] has accepted `url`.
     ///
     /// # Errors
-    /// 22023 for an invalid URL or header; 42704 for an unknown connection.
-    pub async fn open_webhook(
-        &self,
-        url: &str,
-        auth_header: Option<&str>,
-        timeout: Duration,
-    ) -> Result<Webhook, SqlError> {
-        let Some(name) = connection_name(url) else { return Webhook::new(url, auth_header, timeout) };
+    /// 22023 for an invalid URL; 42704 for an unknown connection.
+    pub async fn webhook_url(&self, url: &str) -> Result<String, SqlError> {
+        let Some(name) = connection_name(url) else { return Ok(url.to_owned()) };
         if url.len() > SCHEME.len() + name.len() {
             let message = "the external:// URL of a webhook takes no path and no parameters";
             return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
         }
-        Webhook::new(&self.connection(name).await?.url, auth_header, timeout)
+        Ok(self.connection(name).await?.url)
     }
 
     async fn read<T, F>(&self, body: impl Fn(Arc<Transaction>) -> F) -> Result<T, SqlError>

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Certificate, Client, redirect};
 use sql_error::{SqlError, code};
-use url::{Position, Url};
+use url::Url;
 
 const SCHEME_PREFIX: &str = "webhook-";
 const FORM: &str = "Use webhook-https://HOST[:PORT]/path[?ca_cert=...&auth_header=...] with percent-encoded values.";
@@ -35,7 +35,11 @@ pub(crate) fn has_scheme(text: &str) -> bool {
 }
 
 impl Webhook {
-    pub(crate) fn new(url: &str, auth_header: Option<&str>, timeout: Duration) -> Result<Webhook, SqlError> {
+    /// Does not contact the endpoint.
+    ///
+    /// # Errors
+    /// 22023 for an invalid URL or header.
+    pub fn new(url: &str, auth_header: Option<&str>, timeout: Duration) -> Result<Webhook, SqlError> {
         let mut endpoint = Endpoint::parse(url)?;
         if let Some(header) = auth_header {
             endpoint.set_authorization(header).map_err(invalid)?;
@@ -79,9 +83,9 @@ impl Endpoint {
         parse(text).map_err(invalid)
     }
 
-    /// The URL without credentials and parameters.
+    /// The scheme, host and port.
     pub fn address(&self) -> String {
-        format!("{SCHEME_PREFIX}{}://{}", self.url.scheme(), &self.url[Position::BeforeHost..Position::AfterPath])
+        format!("{SCHEME_PREFIX}{}", self.url.origin().ascii_serialization())
     }
 
     fn set_authorization(&mut self, text: &str) -> Result<(), String> {

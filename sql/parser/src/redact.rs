@@ -14,7 +14,7 @@ use sqlparser::tokenizer::Token;
 
 use crate::lexer::{self, Origin};
 use crate::parse::parse;
-use crate::secret_urls::{MASK, connection_start};
+use crate::secret_urls::{MASK, connection_start, webhook_secret_start};
 use crate::statement::Statement;
 
 /// A name that ends with one of these introduces a secret.
@@ -35,7 +35,7 @@ pub fn redact_secrets(text: &str) -> Cow<'_, str> {
     let value = keyword_ends(&lower).filter(|end| *end < lower.len() && !is_listed_column(&lower[*end..])).min();
     // The `@` that ends a URL's credentials may have been truncated.
     let url = lower.find("://").map(|at| at + "://".len());
-    match [role_option, value, url, connection_start(&lower)].into_iter().flatten().min() {
+    match [role_option, value, url, connection_start(&lower), webhook_secret_start(&lower)].into_iter().flatten().min() {
         Some(start) => Cow::Owned(masked_from(text, start)),
         None => Cow::Borrowed(text),
     }
@@ -92,6 +92,7 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
 
 fn may_have_secret(lower: &str) -> bool {
     lower.contains("://")
+        || webhook_secret_start(lower).is_some()
         || (lower.contains("external") && lower.contains("connection"))
         || (lower.contains("subscription") && lower.contains(['\'', '$']))
         || keyword_ends(lower).next().is_some()
@@ -130,7 +131,7 @@ fn secret_start(text: &str) -> Option<usize> {
         rest if rest.contains('@') => Some(host),
         rest => rest.find('?').map(|query| host + query + 1),
     });
-    value.into_iter().chain(credentials).chain(connection_start(&lower)).min()
+    value.into_iter().chain(credentials).chain(connection_start(&lower)).chain(webhook_secret_start(&lower)).min()
 }
 
 /// Whether a string is a URL, rather than a template or the first part of one.

@@ -1,5 +1,5 @@
-//! Keeps the URLs of external connections and subscriptions out of errors, without lexing. A mistyped URL cannot be recognized by its
-//! form, so the whole rest of a text that defines a connection counts as secret.
+//! Keeps the URLs of external connections, subscriptions and webhooks out of errors, without lexing. A mistyped URL cannot
+//! be recognized by its form, so the whole rest of a text that defines a connection counts as secret.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -31,12 +31,22 @@ pub(crate) fn connection_start(lower: &str) -> Option<usize> {
     external.into_iter().chain(subscription).map(|rest| lower.len() - rest.len()).min()
 }
 
+/// In a lowercase text, the start of a webhook's path, which is often its only credential, or else of its mistyped URL.
+pub(crate) fn webhook_secret_start(lower: &str) -> Option<usize> {
+    let scheme = lower.find("webhook-http")? + "webhook-".len();
+    match ["https://", "http://"].into_iter().find_map(|prefix| lower[scheme..].strip_prefix(prefix)) {
+        Some(address) => Some(lower.len() - address.len() + address.find('/')? + 1),
+        None => Some(scheme),
+    }
+}
+
 /// A token as a syntax error may quote it.
 pub(crate) fn quotable(text: &str, token: Range<usize>) -> &str {
     let lower = text[..token.end].to_ascii_lowercase();
     let is_in_url = connection_start(&lower).is_some_and(|start| lower[start..].contains(['\'', '"', '$']));
+    let is_webhook = webhook_secret_start(&lower[token.start..]).is_some();
 
     let token = &text[token];
     let has_credentials = token.split_once("://").is_some_and(|(_, rest)| rest.contains(['@', '?']));
-    if is_in_url || has_credentials { MASK } else { token }
+    if is_in_url || is_webhook || has_credentials { MASK } else { token }
 }

@@ -25,6 +25,8 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "ALTER EXTERNAL\nCONNECTION c 'zzz'",
         "DO $$ BEGIN ALTER EXTERNAL CONNECTION c AS 'zzz'; END $$",
         "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/in?token=zzz' WITH webhook_auth_header = 'Bearer zzz'",
+        "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/hooks/zzz'",
+        "CREATE CHANGEFEED FOR t INTO 'webhook-https:/ann:zzz@host/in?token=zzz'",
         "CREATE SUBSCRIPTION s CONNECTION 'postgresql:/ann:zzz@host/db' PUBLICATION p",
         "ALTER SUBSCRIPTION \"s\" CONNECTION 'host=a pasword=zzz'",
         "DO $$ BEGIN ALTER SUBSCRIPTION s CONNECTION 'zzz'; END $$",
@@ -46,6 +48,7 @@ fn valid_statements_keep_everything_else() {
             "CREATE ROLE a PASSWORD '<redacted>' VALID UNTIL '2030-01-01'",
         ),
         ("GRANT /* password=' */ ALL ON t TO ann", "GRANT /* <redacted> */ ALL ON t TO ann"),
+        ("SELECT 'webhook-http://host:1/in', 'b'", "SELECT 'webhook-http://host:1/<redacted>', 'b'"),
         ("SELECT 's3://bucket/a?KEY=x', 'b'", "SELECT 's3://bucket/a?<redacted>', 'b'"),
     ] {
         assert_eq!(redact_secrets(text), expected);
