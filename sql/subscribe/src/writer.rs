@@ -88,6 +88,12 @@ impl<'a> Writer<'a> {
     }
 
     async fn push(&mut self, target: Arc<Target>, row: RowChange) -> Result<(), SqlError> {
+        if row.command == Command::Insert && row.new.contains(&Value::Unchanged) {
+            return Err(SqlError::new(code::DATA_EXCEPTION, "the publisher has omitted a large value of a new row")
+                .detail("An update has moved the row into the publication's row filter.")
+                .hint("Skip the transaction and copy its rows. REPLICA IDENTITY FULL on the publisher prevents this."));
+        }
+
         let table = target.local.table.id;
         let is_alone = target.is_sequential || !Shortcut::ApplyBatches.is_enabled();
         // The consumers of this database's own changes must see each one, in order.

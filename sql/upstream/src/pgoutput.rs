@@ -49,7 +49,7 @@ pub enum Message {
     Insert {
         /// A [`Relation::id`].
         relation: u32,
-        /// The row.
+        /// The row. It can have a [`Value::Unchanged`] if a row filter has turned an update into the insert.
         new: Tuple,
     },
     /// An updated row.

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::connection::Connection;
 use crate::errors::{connection_lost, malformed, unexpected};
-use crate::pgoutput::{Message, Tuple, Value};
+use crate::pgoutput::{Message, Tuple};
 use crate::publisher::{format_lsn, quote_identifier, quote_literal};
 use crate::wire::{Fields, Wire};
 
@@ -277,12 +277,7 @@ impl Order {
                 self.open = None;
             }
             (Message::Origin { .. }, _) => self.has_origin = true,
-            (Message::Insert { relation, new }, _) => {
-                if new.contains(&Value::Unchanged) {
-                    return Err(malformed("an inserted row lacks a large value"));
-                }
-                self.check_tuples(*relation, [new])?;
-            }
+            (Message::Insert { relation, new }, _) => self.check_tuples(*relation, [new])?,
             (Message::Update { relation, old, new }, _) => self.check_tuples(*relation, old.iter().chain([new]))?,
             (Message::Delete { relation, old }, _) => self.check_tuples(*relation, [old])?,
             (Message::Truncate { relations, .. }, _) => {

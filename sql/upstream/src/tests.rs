@@ -111,6 +111,13 @@ async fn origin_none_omits_only_replicated_changes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_insert_without_a_large_value_is_left_to_the_subscriber() {
+    let incomplete: &[u8] = b"I\0\0\0\x09N\0\x02nu";
+    let (messages, _) = read(session(&[BEGIN, RELATION, incomplete, COMMIT]), "up", false).await;
+    assert_eq!(messages[2], Message::Insert { relation: 9, new: vec![Value::Null, Value::Unchanged] });
+}
+
+#[tokio::test(start_paused = true)]
 async fn silence_ends_a_login_and_a_stream() {
     assert!(read(Vec::new(), "silent", false).await.1.message.contains("timeout expired"));
     assert!(read(session(&[]), "silent", false).await.1.message.contains("has not answered for 60 s"));
