@@ -197,7 +197,7 @@ impl Unread {
     }
 
     fn choice<T: Copy>(&mut self, keyword: &str, choices: &[(&str, T)]) -> Result<Option<T>, SqlError> {
-        let Some(text) = self.text(keyword) else { return Ok(None) };
+        let Some(text) = self.0.remove(keyword) else { return Ok(None) };
         let names = || choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         match choices.iter().find(|(name, _)| *name == text) {
             Some((_, choice)) => Ok(Some(*choice)),

@@ -14,9 +14,17 @@ pub type Keywords = BTreeMap<String, String>;
 /// # Errors
 /// 42601 for bad syntax.
 pub fn parse(text: &str) -> Result<Keywords, SqlError> {
-    match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
-        Some(rest) => url(rest),
-        None => pairs(text),
+    let keywords = match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
+        Some(rest) => url(rest)?,
+        None => pairs(text)?,
+    };
+
+    // Errors and the server's log show these values.
+    let has_password = |keyword: &&str| keywords.get(*keyword).is_some_and(|value| value.contains("password="));
+    match ["host", "user", "dbname", "application_name", "sslrootcert", "sslcert", "sslkey"].into_iter().find(has_password) {
+        Some(keyword) => Err(invalid(format_args!("the password has become a part of connection option \"{keyword}\""))
+            .hint("Write an empty value as '', and percent-encode \"@\" in a URL.")),
+        None => Ok(keywords),
     }
 }
 
@@ -87,12 +95,13 @@ fn url(text: &str) -> Result<Keywords, SqlError> {
     set("dbname", database)?;
 
     for parameter in query.split_terminator('&') {
-        match parameter.split_once('=') {
+        let (keyword, value) = match parameter.split_once('=') {
             // JDBC's spelling, which libpq accepts.
-            Some(("ssl", "true")) => set("sslmode", "require")?,
-            Some((keyword, value)) => set(&percent_decoded(keyword)?, value)?,
+            Some(("ssl", "true")) => ("sslmode", "require"),
+            Some(pair) => pair,
             None => return Err(invalid("missing key/value separator \"=\" in URI query parameter")),
-        }
+        };
+        keywords.insert(checked(&percent_decoded(keyword)?)?, percent_decoded(value)?);
     }
     Ok(keywords)
 }
