@@ -1,5 +1,7 @@
 //! Establishes a session: tries the servers in order, with and without TLS as `sslmode` allows.
 
+use std::time::Duration;
+
 use bytes::{BufMut, Bytes};
 use postgres_protocol::message::frontend;
 use sql_error::{SqlError, code};
@@ -14,6 +16,7 @@ use crate::wire::Wire;
 
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const CANCEL_REQUEST_CODE: u32 = 80_877_102;
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(30);
 const CANNOT_CONNECT_NOW: &str = "57P03";
 
 /// These override the publisher's defaults and `options`. Text forms must be exact, and a copy may take hours.
@@ -53,12 +56,13 @@ impl Canceler {
         request.put_u32(CANCEL_REQUEST_CODE);
         request.put_slice(&self.key);
 
-        if let Ok(mut socket) = dialer.dial(&self.server.address, self.server.port, None).await
-            && socket.write_all(&request).await.is_ok()
-        {
+        let exchange = async {
+            let mut socket = dialer.dial(&self.server.address, self.server.port, None).await?;
+            socket.write_all(&request).await?;
             // The server closes the connection when it has acted, so a later command is safe.
-            let _ = socket.read_u8().await;
-        }
+            socket.read_u8().await
+        };
+        let _ = tokio::time::timeout(CANCEL_TIMEOUT, exchange).await;
     }
 }
 

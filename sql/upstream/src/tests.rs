@@ -124,6 +124,13 @@ async fn silence_ends_a_login_and_a_stream() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn silence_ends_a_cancel_request() {
+    let canceler = open(session(&[]), "host=silent sslmode=disable", false).await.unwrap().canceler();
+    let silent = Script(Vec::new());
+    assert!(tokio::time::timeout(Duration::from_secs(3_600), canceler.cancel(&silent)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_required_password_must_be_asked_for() {
     let refused = open(session(&[]), "host=up sslmode=disable password=a", true).await.err().unwrap();
     assert_eq!(refused.sqlstate(), "2F003");
