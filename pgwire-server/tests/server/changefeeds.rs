@@ -171,7 +171,8 @@ async fn a_streamed_table_gets_no_unlogged_partition() -> Result<()> {
     let data = TempDir::new()?;
     let node = Node::start(data.path()).await?;
     let client = node.connect().await?;
-    let setup = "CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k); CREATE UNLOGGED TABLE loose (k int NOT NULL);
+    let setup =
+        "CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k); CREATE UNLOGGED TABLE loose (k int NOT NULL);
                  CREATE TABLE one PARTITION OF t FOR VALUES IN (1)";
     client.batch_execute(setup).await?;
     client.batch_execute("CREATE CHANGEFEED FOR t INTO 'nodelocal://1/t'").await?;

@@ -35,7 +35,8 @@ pub fn redact_secrets(text: &str) -> Cow<'_, str> {
     let value = keyword_ends(&lower).filter(|end| *end < lower.len() && !is_listed_column(&lower[*end..])).min();
     // The `@` that ends a URL's credentials may have been truncated.
     let url = lower.find("://").map(|at| at + "://".len());
-    match [role_option, value, url, connection_start(&lower), webhook_secret_start(&lower)].into_iter().flatten().min() {
+    match [role_option, value, url, connection_start(&lower), webhook_secret_start(&lower)].into_iter().flatten().min()
+    {
         Some(start) => Cow::Owned(masked_from(text, start)),
         None => Cow::Borrowed(text),
     }

@@ -91,7 +91,9 @@ impl<'a> Writer<'a> {
         if row.command == Command::Insert && row.new.contains(&Value::Unchanged) {
             return Err(SqlError::new(code::DATA_EXCEPTION, "the publisher has omitted a large value of a new row")
                 .detail("An update has moved the row into the publication's row filter.")
-                .hint("Skip the transaction and copy its rows. REPLICA IDENTITY FULL on the publisher prevents this."));
+                .hint(
+                    "Skip the transaction and copy its rows. REPLICA IDENTITY FULL on the publisher prevents this.",
+                ));
         }
 
         let table = target.local.table.id;

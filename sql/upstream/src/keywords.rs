@@ -21,9 +21,14 @@ pub fn parse(text: &str) -> Result<Keywords, SqlError> {
 
     // Errors and the server's log show these values.
     let has_password = |keyword: &&str| keywords.get(*keyword).is_some_and(|value| value.contains("password="));
-    match ["host", "user", "dbname", "application_name", "sslrootcert", "sslcert", "sslkey"].into_iter().find(has_password) {
-        Some(keyword) => Err(invalid(format_args!("the password has become a part of connection option \"{keyword}\""))
-            .hint("Write an empty value as '', and percent-encode \"@\" in a URL.")),
+    match ["host", "user", "dbname", "application_name", "sslrootcert", "sslcert", "sslkey"]
+        .into_iter()
+        .find(has_password)
+    {
+        Some(keyword) => {
+            Err(invalid(format_args!("the password has become a part of connection option \"{keyword}\""))
+                .hint("Write an empty value as '', and percent-encode \"@\" in a URL."))
+        }
         None => Ok(keywords),
     }
 }

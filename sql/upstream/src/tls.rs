@@ -4,6 +4,9 @@
 //! people create: a self-signed one, one of X.509 version 1, and one that names its host only in the common name. They
 //! are accepted here too, but never from the system's authorities.
 
+#[cfg(test)]
+mod tests;
+
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -33,21 +36,17 @@ impl Tls {
     /// Reads the files. A root certificate is checked in every mode, as in libpq.
     pub async fn load(dialer: &dyn Dialer, options: &TlsOptions) -> Result<Self, SqlError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let (authorities, private_roots) = match options.root_file.as_deref() {
+        let roots = match options.root_file.as_deref() {
             None if options.mode >= SslMode::VerifyCa => {
                 let error = connection_failure("sslmode verify-ca and verify-full require sslrootcert");
                 return Err(error.hint("Name a file that exists on every node, or use sslrootcert=system."));
             }
-            None => (None, Vec::new()),
-            Some(SYSTEM_ROOTS) => (Some(root_store(rustls_native_certs::load_native_certs().certs)), Vec::new()),
-            Some(path) => {
-                let roots = certificates(dialer, path).await?;
-                (Some(root_store(roots.clone())), roots)
-            }
+            None => Roots::Unchecked,
+            Some(SYSTEM_ROOTS) => Roots::System(root_store(rustls_native_certs::load_native_certs().certs)),
+            Some(path) => Roots::Private(certificates(dialer, path).await?),
         };
         let algorithms = provider.signature_verification_algorithms;
-        let verifier =
-            Verifier { authorities, private_roots, checks_name: options.mode == SslMode::VerifyFull, algorithms };
+        let verifier = Verifier { roots, checks_name: options.mode == SslMode::VerifyFull, algorithms };
 
         let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
         let builder =
@@ -102,23 +101,66 @@ fn bad_file(path: &str, reason: impl Display) -> SqlError {
 }
 
 #[derive(Debug)]
+enum Roots {
+    /// Any certificate is accepted.
+    Unchecked,
+    System(RootCertStore),
+    /// The content of the file `sslrootcert`.
+    Private(Vec<CertificateDer<'static>>),
+}
+
+#[derive(Debug)]
 struct Verifier {
-    /// `None` accepts any certificate.
-    authorities: Option<RootCertStore>,
-    /// The content of `sslrootcert`, if that is a file.
-    private_roots: Vec<CertificateDer<'static>>,
+    roots: Roots,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    /// Whether a certificate of version 1 was signed by one of the private roots.
-    fn is_signed_by_root(&self, leaf: &X509Certificate) -> bool {
+    fn verify_with_private_roots(
+        &self,
+        roots: &[CertificateDer<'static>],
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), rustls::Error> {
+        // Unlike libpq, rustls ignores the dates of a root.
+        let is_current = |root: &&CertificateDer<'static>| {
+            X509Certificate::from_der(root).is_ok_and(|root| verify_validity(&root, now).is_ok())
+        };
+        let roots = Vec::from_iter(roots.iter().filter(is_current).cloned());
+        if roots.is_empty() {
+            return Err(rustls::Error::General("no certificate in sslrootcert is valid at this time".to_owned()));
+        }
+
+        if roots.iter().any(|root| root[..] == der[..]) {
+            return Ok(());
+        }
+        match version_1(der) {
+            Some(leaf) if self.is_signed_by_root(&roots, &leaf) => verify_validity(&leaf, now),
+            Some(_) => Err(CertificateError::UnknownIssuer.into()),
+            None => self.verify_chain(&root_store(roots), der, intermediates, now),
+        }
+    }
+
+    fn verify_chain(
+        &self,
+        roots: &RootCertStore,
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), rustls::Error> {
+        let leaf = ParsedCertificate::try_from(der)?;
+        verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, self.algorithms.all)
+    }
+
+    /// Whether a certificate of version 1 was signed by one of the roots.
+    fn is_signed_by_root(&self, roots: &[CertificateDer<'_>], leaf: &X509Certificate) -> bool {
         let certificate: &rfc5280::Certificate = leaf.as_ref();
         let Some(signed) = &certificate.tbs_certificate.raw_data else { return false };
         let signature = certificate.signature.octet_bytes();
 
-        let roots = self.private_roots.iter().filter_map(|root| X509Certificate::from_der(root).ok());
+        let roots = roots.iter().filter_map(|root| X509Certificate::from_der(root).ok());
         roots.filter(|root| root.subject_name() == leaf.issuer_name()).any(|root| {
             let key = root.public_key_data();
             self.algorithms.all.iter().any(|algorithm| algorithm.verify_signature(&key, signed, &signature).is_ok())
@@ -126,7 +168,7 @@ impl Verifier {
     }
 
     fn verify_name(&self, der: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), rustls::Error> {
-        let leaf = X509Certificate::from_der(der).ok().filter(|_| !self.private_roots.is_empty());
+        let leaf = X509Certificate::from_der(der).ok().filter(|_| matches!(self.roots, Roots::Private(_)));
         let has_alternative_names = |leaf: &X509Certificate| {
             leaf.iter_extensions().any(|extension| extension.id.0[..] == SUBJECT_ALTERNATIVE_NAME)
         };
@@ -174,18 +216,10 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(authorities) = &self.authorities else { return Ok(ServerCertVerified::assertion()) };
-
-        if self.private_roots.iter().any(|root| root[..] == der[..]) {
-            verify_validity(&X509Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?, now)?;
-        } else if let Some(leaf) = version_1(der) {
-            if !self.is_signed_by_root(&leaf) {
-                return Err(CertificateError::UnknownIssuer.into());
-            }
-            verify_validity(&leaf, now)?;
-        } else {
-            let leaf = ParsedCertificate::try_from(der)?;
-            verify_server_cert_signed_by_trust_anchor(&leaf, authorities, intermediates, now, self.algorithms.all)?;
+        match &self.roots {
+            Roots::Unchecked => {}
+            Roots::System(roots) => self.verify_chain(roots, der, intermediates, now)?,
+            Roots::Private(roots) => self.verify_with_private_roots(roots, der, intermediates, now)?,
         }
 
         if self.checks_name {

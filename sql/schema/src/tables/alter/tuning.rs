@@ -71,8 +71,10 @@ pub(crate) fn check_new_partition(
     catalog: &Catalog,
 ) -> Result<(), SqlError> {
     if partition.is_unlogged && has_changefeed(parent, catalog) {
-        let message =
-            format!("cannot add unlogged partition \"{}\" because a changefeed streams \"{}\"", partition.name, parent.name);
+        let message = format!(
+            "cannot add unlogged partition \"{}\" because a changefeed streams \"{}\"",
+            partition.name, parent.name
+        );
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     Ok(())
