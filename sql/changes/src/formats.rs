@@ -28,7 +28,7 @@ fn records() {
     fields! { golden:
         Head {
             database: 1, node: 1, record: blob(), streams: vec![Stream::default()], bytes: 1,
-            origin: Some(Origin::default()), was_prepared: true,
+            origin: Some(Origin::default()), was_prepared: true, sealed_at: Some(txn::Timestamp::new(1, 2)),
         }
         Stream { region: text(), chunks: 1 }
         Origin { name: text(), lsn: 1 }

@@ -1,6 +1,7 @@
 //! The head of a record, which locates its chunks and holds no row data.
 
 use bytes::Bytes;
+use txn::Timestamp;
 
 use crate::area::Area;
 
@@ -28,6 +29,10 @@ pub struct Head {
     /// The transaction was prepared. It could have blocked a lane for long, so its head has a key of its own.
     #[prost(bool, tag = "7")]
     pub was_prepared: bool,
+    /// Its gateway's clock when the commit began. Messages carry clocks, so this is later than that of any record whose
+    /// rows the transaction has read. It orders records with equal commit timestamps, and the log does not keep it.
+    #[prost(message, optional, tag = "8")]
+    pub sealed_at: Option<Timestamp>,
 }
 
 /// The frames of a record in one region.

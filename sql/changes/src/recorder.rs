@@ -22,14 +22,15 @@ const SHARED_CHUNK_BYTES: usize = 8 << 10;
 const CHUNK_BYTES_MAX: usize = 256 << 10;
 
 /// Writes the records of one node's transactions.
+#[derive(Clone)]
 pub struct Recorder {
-    node: u64,
+    database: Database,
     lanes: Arc<Lanes>,
 }
 
 /// The record of an open transaction.
 struct Record {
-    lanes: Arc<Lanes>,
+    recorder: Recorder,
     state: Mutex<State>,
 }
 
@@ -44,7 +45,7 @@ struct State {
 impl Recorder {
     /// The recorder of a gateway.
     pub fn new(database: Database) -> Self {
-        Recorder { node: database.gateway(), lanes: Lanes::new(database) }
+        Recorder { lanes: Lanes::new(database.clone()), database }
     }
 
     /// Adds an entry, which is undone like any other write. `region` is the home of its rows in a multi-region database.
@@ -76,8 +77,8 @@ impl Recorder {
             // Later records sort first, next to the lanes, so that a commit finds its head and chunks in one range.
             let age = !transaction.begin_timestamp().wall_ns;
             let record = [&age.to_be_bytes()[..], &transaction.id().to_bytes()].concat().into();
-            let head = Head { node: self.node, record, ..Head::default() };
-            Record { lanes: self.lanes.clone(), state: Mutex::new(State { head, ..State::default() }) }
+            let head = Head { node: self.database.gateway(), record, ..Head::default() };
+            Record { recorder: self.clone(), state: Mutex::new(State { head, ..State::default() }) }
         })
     }
 }
@@ -129,9 +130,12 @@ impl Trailer for Record {
     fn write(&self, snapshot: Timestamp, is_prepared: bool) -> Option<(Bytes, Bytes)> {
         let State { head, lane, .. } = &mut *self.state.lock();
         head.was_prepared = is_prepared;
+        // A clock that fails here also fails the commit.
+        head.sealed_at = self.recorder.database.now().ok();
+
         let area = head.area(head.streams.first()?);
         let key = head.own_key().unwrap_or_else(|| {
-            area.head_key(&lane.get_or_insert_with(|| self.lanes.take(snapshot)).number.to_be_bytes())
+            area.head_key(&lane.get_or_insert_with(|| self.recorder.lanes.take(snapshot)).number.to_be_bytes())
         });
         Some((key, head.encode_to_vec().into()))
     }

@@ -1,5 +1,8 @@
 //! The stored forms of the log, and the assignment of LSNs and transaction IDs.
 
+#[cfg(test)]
+mod tests;
+
 use sql_changes::{Head, Lsn};
 use txn::Timestamp;
 
@@ -77,7 +80,7 @@ impl State {
     /// Orders the records that commit after the resolved timestamp, and moves that to `until`.
     pub fn append(&mut self, mut heads: Vec<(Timestamp, Head)>, until: Timestamp) -> Vec<Page> {
         heads.retain(|(timestamp, _)| *timestamp > self.resolved);
-        heads.sort_by_key(|(timestamp, head)| (*timestamp, head.database, std::cmp::Reverse(head.record.clone())));
+        heads.sort_by_key(|(timestamp, head)| (*timestamp, head.database, head.sealed_at));
 
         let mut pages: Vec<Page> = Vec::new();
         let groups = heads.chunk_by(|left, right| (left.0, left.1.database) == (right.0, right.1.database));
@@ -89,7 +92,7 @@ impl State {
             }
 
             self.last_xid = self.last_xid.wrapping_add(1).max(FIRST_XID);
-            let records = group.iter().map(|(_, head)| head.clone()).collect();
+            let records = group.iter().map(|(_, head)| Head { sealed_at: None, ..head.clone() }).collect();
             let logged = Logged { timestamp, xid: self.last_xid, begin: self.end + GAP, records };
             self.end = logged.commit().end_lsn.0;
             pages.last_mut().expect("the first group has added one").transactions.push(logged);
