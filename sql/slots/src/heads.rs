@@ -4,6 +4,7 @@
 //! that is not known to be a chunk, so they also hold back the first head of a new area.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use crate::mutation::{self, Mutant};
 const PAGE_BYTES: u64 = 256 << 10;
 const EXPORTS_AT_ONCE: usize = 32;
 
-/// A window with more heads in one span is too wide to hold in memory.
+/// A window with more heads is too wide to hold in memory.
 const HEADS_MAX: usize = 50_000;
 
 /// Why the heads of a window are not returned.
@@ -43,8 +44,9 @@ impl Areas {
         since: Timestamp,
         until: Timestamp,
     ) -> Result<Vec<(Timestamp, Head)>, Unread> {
+        let total = &AtomicUsize::new(0);
         let reads = Vec::from_iter(self.spans().into_iter().map(|span| async move {
-            let read = self.heads_in(database, span, since, until);
+            let read = self.heads_in(database, span, since, until, total);
             if mutation::is(Mutant::ResolvedPassesIntent) {
                 return tokio::time::timeout(Duration::from_millis(100), read).await.unwrap_or(Ok(Vec::new()));
             }
@@ -69,11 +71,12 @@ impl Areas {
         Span { start, end }: Span,
         since: Timestamp,
         until: Timestamp,
+        total: &AtomicUsize,
     ) -> Result<Vec<(Timestamp, Head)>, Unread> {
         let mut heads = Vec::new();
         let mut next = ExportPosition::before(start);
         while next.key < end {
-            if heads.len() > HEADS_MAX && until.wall_ns > since.wall_ns + 1 {
+            if total.load(Ordering::Relaxed) > HEADS_MAX && until.wall_ns > since.wall_ns + 1 {
                 return Err(Unread::TooMany);
             }
 
@@ -84,7 +87,10 @@ impl Areas {
                     Err(txn::Error::BelowGcThreshold { .. }) => return Err(Unread::Collected),
                     Err(error) => return Err(Unread::Failed(error.into())),
                 };
+
+            let before = heads.len();
             self.decode(&page.versions, &mut heads).map_err(Unread::Failed)?;
+            total.fetch_add(heads.len() - before, Ordering::Relaxed);
 
             next = match self.note(&page.next.key) {
                 Some((area, AreaPart::Chunks)) => ExportPosition::before(area.end()),
