@@ -35,6 +35,8 @@ pub struct NewJob {
     pub payload: serde_json::Value,
     /// Set if it appears in `pg_stat_progress_create_index`.
     pub index_build: Option<IndexBuild>,
+    /// It starts past the [point of no return](crate::Job::forbid_cancel).
+    pub forbids_cancel: bool,
 }
 
 /// The constant columns of a row in `pg_stat_progress_create_index`.
@@ -181,7 +183,7 @@ impl JobRecord {
             retried_error: None,
             protected_until_ns: None,
             waiting_for: None,
-            is_revertible: true,
+            is_revertible: !job.forbids_cancel,
             failure: None,
         }
     }

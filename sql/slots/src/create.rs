@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use sql_catalog::{ANY_TABLE, Capture, CaptureScope, DatabaseDescriptor, Descriptor, JobLocks, LockMode};
 use sql_error::{RetryScope, SqlError, code};
+use sql_jobs::JobId;
 use txn::Timestamp;
 
 use crate::claim::Claim;
 use crate::lease;
-use crate::log::Log;
 use crate::mutation::{self, Mutant};
 use crate::slot::{self, Stored};
 use crate::slots::Slots;
@@ -54,12 +54,11 @@ impl Slots {
     pub async fn create(&self, new: NewSlot) -> Result<(Claim, Timestamp), SqlError> {
         self.cluster.require_slots()?;
         check_name(&new.name)?;
-        self.start_sequencer().await?;
 
         let claim = Claim::new(&self.log.database, &new.name, new.pid)?;
         let mut locks = JobLocks::new(&self.manager, &Arc::default(), &[]);
         let mut attempts = 1;
-        while let Err(error) = Box::pin(start_recording(&mut locks, &new, &claim)).await {
+        while let Err(error) = Box::pin(start_recording(self, &mut locks, &new, &claim)).await {
             if error.retry == RetryScope::None || attempts == ATTEMPTS {
                 return Err(error);
             }
@@ -70,7 +69,7 @@ impl Slots {
             Box::pin(locks.wait_for_older_users(ANY_TABLE, LockMode::Share, None)).await?;
         }
         let drained = self.log.database.uncertainty_limit();
-        let state = self.log.advance(drained).await?.ok_or_else(|| SqlError::internal("the change log is missing"))?;
+        let state = self.log.advance(drained).await?;
         assert!(state.resolved >= drained, "slot_starts_at_snapshot: the snapshot may miss an unrecorded commit");
 
         claim.lease.update(|slot| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary)).await?;
@@ -80,7 +79,7 @@ impl Slots {
 }
 
 /// Stores the slot together with its capture. Returns once every node has that.
-async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> Result<(), SqlError> {
+async fn start_recording(slots: &Slots, locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> Result<(), SqlError> {
     let mut step = locks.begin().await?;
     let found = step.catalog().database_by_id(new.database);
     let mut database = DatabaseDescriptor::clone(found.ok_or_else(|| {
@@ -95,7 +94,7 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
     step.put(Descriptor::Database(database)).await?;
 
     let transaction = step.transaction.clone();
-    let state = Log::open(&transaction).await?;
+    let state = slots.open_log(&transaction).await?;
     let now = claim.lease.database.now()?;
     let catalog = step.catalog().clone();
     let is_taken = |slot: Stored| {
@@ -125,6 +124,10 @@ async fn start_recording(locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> 
     slot.put(&transaction).await?;
     locks.commit(step).await?;
     claim.lease.stored(slot);
+
+    if let Some(job) = state.sequencer {
+        slots.jobs.start(JobId(job));
+    }
     Ok(())
 }
 

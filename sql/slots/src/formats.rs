@@ -23,12 +23,13 @@ fn log() {
 
     // Stored pages and confirmed positions depend on how LSNs follow from a transaction's size.
     let heads = vec![(TIME, Head { bytes: 100, ..Head::default() })];
-    let pages = State::empty(Timestamp::MIN).append(heads, TIME);
+    let mut state = State::UNUSED;
+    let pages = state.append(heads, TIME);
     let commit = pages[0].transactions[0].commit();
     golden.text("LSNs", &format!("{} {} {}", commit.begin_lsn.of_row(1), commit.commit_lsn, commit.end_lsn));
 
     fields! { golden:
-        State { resolved: TIME, end: 1, last_xid: 1, protected: TIME }
+        State { resolved: TIME, end: 1, last_xid: 1, protected: TIME, sequencer: Some(1) }
         Page { start: 1, transactions: vec![Logged::default()] }
         Logged { timestamp: TIME, xid: 1, begin: 1, records: vec![Head::default()] }
         Holder { node: 1, pid: 1, since: TIME }

@@ -21,6 +21,7 @@ mod formats;
 mod heads;
 mod keys;
 mod lease;
+mod lifecycle;
 mod log;
 mod maintenance;
 pub mod mutation;

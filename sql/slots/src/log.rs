@@ -9,7 +9,7 @@ use kv_types::protection::ProtectionRecord;
 use kv_types::zone::{GC_TTL_SECONDS, SpanConfig, SpanConfigs};
 use sql_changes::Head;
 use sql_error::SqlError;
-use sql_jobs::transact;
+use sql_jobs::{JobId, transact};
 use txn::{Database, LockStrength, Span, Timestamp, Transaction};
 
 use crate::heads::{Areas, Unread};
@@ -38,34 +38,45 @@ impl Log {
         Log { database, areas: Areas::default(), turn: tokio::sync::Mutex::default() }
     }
 
-    /// The stored state; `None` before the first slot.
-    pub async fn state(&self) -> Result<Option<State>, SqlError> {
-        transact(&self.database, |reader| async move { keys::get(&reader, keys::state(), LockStrength::None).await })
-            .await
+    /// The stored state.
+    pub async fn state(&self) -> Result<State, SqlError> {
+        transact(&self.database, |reader| async move { Log::read(&reader, LockStrength::None).await }).await
     }
 
-    /// Locks the state. Before the first slot, it starts the log at the transaction's snapshot.
-    pub async fn open(transaction: &Transaction) -> Result<State, SqlError> {
-        if let Some(state) = keys::get(transaction, keys::state(), LockStrength::Exclusive).await? {
-            return Ok(state);
-        }
+    pub async fn read(transaction: &Transaction, lock: LockStrength) -> Result<State, SqlError> {
+        Ok(keys::get(transaction, keys::state(), lock).await?.unwrap_or(State::UNUSED))
+    }
 
+    /// Starts a closed log at the present, with the job that will extend it. REQUIRES: the lock on the state.
+    pub async fn open(&self, transaction: &Transaction, closed: State, job: JobId) -> Result<State, SqlError> {
         let config = |Span { start, end }| {
             let options = [(GC_TTL_SECONDS.to_owned(), HISTORY.as_secs().to_string())].into();
             SpanConfig { start, end, options }
         };
         let zones = SpanConfigs { spans: vec![config(keys::span()), config(keys::records_span())] };
         transaction.put(kv_types::keys::zones(keys::ZONE_OWNER), zones.to_value()).await?;
-        store(transaction, State::empty(transaction.read_timestamp())).await
+
+        let resolved = closed.resolved.max(self.database.now()?);
+        store(transaction, State { resolved, sequencer: Some(job.0), ..closed }).await
     }
 
-    /// Logs all records up to a timestamp. Returns a state that is complete at least that far; `None` before the first slot.
-    pub async fn advance(&self, target: Timestamp) -> Result<Option<State>, SqlError> {
+    /// Ends the steps, and the protection of heads. LSNs continue when the log opens again. REQUIRES: the lock on the state.
+    pub async fn close(transaction: &Transaction, open: State) -> Result<(), SqlError> {
+        transaction.delete(kv_types::keys::change_log_protection()).await?;
+        keys::put(transaction, keys::state(), &State { protected: Timestamp::MIN, sequencer: None, ..open }).await
+    }
+
+    /// Logs all records up to a timestamp. Returns a state that is complete at least that far.
+    pub async fn advance(&self, target: Timestamp) -> Result<State, SqlError> {
         let _turn = self.turn.lock().await;
-        let Some(mut state) = self.state().await? else { return Ok(None) };
+        let mut state = self.state().await?;
 
         let mut until = target;
         while state.resolved < target {
+            if state.sequencer.is_none() {
+                return Ok(State { resolved: target, ..state });
+            }
+
             state = match self.areas.heads(&self.database, state.resolved, until).await {
                 Ok(heads)
                     if heads.is_empty() && until == target && until < state.resolved.plus(IDLE_WRITE_INTERVAL) =>
@@ -82,14 +93,18 @@ impl Log {
             };
             until = target;
         }
-        Ok(Some(state))
+        Ok(state)
     }
 
     async fn append(&self, heads: Vec<(Timestamp, Head)>, until: Timestamp) -> Result<State, SqlError> {
         let heads = &heads;
         // The commit lies above `until`, so commit wait keeps readers from seeing a record before its time.
         transact(&self.database, |transaction| async move {
-            let mut state = Log::open(&transaction).await?;
+            let mut state = Log::read(&transaction, LockStrength::Exclusive).await?;
+            if state.sequencer.is_none() {
+                return Ok(state);
+            }
+
             for page in state.append(heads.clone(), until) {
                 keys::put(&transaction, keys::page(page.end()), &page).await?;
             }
@@ -101,8 +116,8 @@ impl Log {
     /// Gives up the heads after `resolved`, which protection should have kept. No slot can go on.
     async fn skip_gap(&self, resolved: Timestamp) -> Result<State, SqlError> {
         transact(&self.database, |transaction| async move {
-            let state = Log::open(&transaction).await?;
-            if state.resolved != resolved {
+            let state = Log::read(&transaction, LockStrength::Exclusive).await?;
+            if state.resolved != resolved || state.sequencer.is_none() {
                 return Ok(state);
             }
 

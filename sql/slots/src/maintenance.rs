@@ -18,24 +18,30 @@ use crate::trim::trim;
 const LOCK_PATIENCE: Duration = Duration::from_millis(100);
 
 impl Slots {
-    /// Runs one round, and returns the number of slots. `deleted` is where the previous round has left the log's start.
-    pub(crate) async fn maintain(&self, deleted: &mut Lsn) -> Result<usize, SqlError> {
-        let (Some(state), slots) = self.snapshot().await? else { return Ok(0) };
-        for slot in &slots {
-            self.retire(slot, state.end).await?;
-        }
+    /// Runs one round on a snapshot of the slots and the log's end. See [`trim`] for `deleted`.
+    pub(crate) async fn maintain(&self, slots: &[Stored], end: u64, deleted: &mut Lsn) -> Result<(), SqlError> {
+        // Each part limits the use of disks, so one that is blocked must not hold up the other.
+        let limited = self.limit_recording(slots, end).await;
 
-        // A slot that is created after this snapshot starts at or above its end.
-        let needed = slots.iter().filter(|slot| !slot.is_lost).map(|slot| slot.confirmed).fold(state.end, u64::min);
-        trim(&self.log.database, deleted, Lsn(needed)).await?;
+        // A slot that is created after the snapshot starts at or above its end.
+        let needed = slots.iter().filter(|slot| !slot.is_lost).map(|slot| slot.confirmed).fold(end, u64::min);
+        trim(&self.log.database, deleted, Lsn(needed)).await.and(limited)
+    }
+
+    /// Retires slots, and ends the captures that none of `slots` needed before that.
+    pub(crate) async fn limit_recording(&self, slots: &[Stored], end: u64) -> Result<(), SqlError> {
+        let mut result = Ok(());
+        for slot in slots {
+            result = result.and(self.retire(slot, end).await);
+        }
 
         let catalog = self.manager.current();
         for database in catalog.databases() {
             if database.captures.iter().any(|capture| !slots.iter().any(|slot| needs(slot, capture))) {
-                Box::pin(self.end_captures(database.id)).await?;
+                result = result.and(Box::pin(self.end_captures(database.id)).await);
             }
         }
-        Ok(slots.len())
+        result
     }
 
     /// Removes a slot whose session or database is gone, and marks one as lost that is too far behind.

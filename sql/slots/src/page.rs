@@ -30,6 +30,9 @@ pub struct State {
     /// The timestamp from which heads are protected from garbage collection.
     #[prost(message, required, tag = "4")]
     pub protected: Timestamp,
+    /// The ID of the sequencer's job. Without one the log is closed: it is empty, and nothing is recorded.
+    #[prost(uint64, optional, tag = "5")]
+    pub sequencer: Option<u64>,
 }
 
 /// Consecutive transactions.
@@ -72,10 +75,9 @@ pub struct Commit {
 }
 
 impl State {
-    /// The state of a log that starts at a timestamp.
-    pub fn empty(resolved: Timestamp) -> State {
-        State { resolved, end: FIRST_LSN, last_xid: 0, protected: Timestamp::MIN }
-    }
+    /// The state before the first slot.
+    pub const UNUSED: State =
+        State { resolved: Timestamp::MIN, end: FIRST_LSN, last_xid: 0, protected: Timestamp::MIN, sequencer: None };
 
     /// Orders the records that commit after the resolved timestamp, and moves that to `until`.
     pub fn append(&mut self, mut heads: Vec<(Timestamp, Head)>, until: Timestamp) -> Vec<Page> {

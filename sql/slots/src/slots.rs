@@ -10,7 +10,6 @@ use sql_jobs::{JobStatus, Jobs, transact};
 use txn::{LockStrength, Timestamp};
 
 use crate::claim::Claim;
-use crate::keys;
 use crate::lease;
 use crate::log::Log;
 use crate::page::State;
@@ -139,7 +138,7 @@ impl Slots {
     /// # Errors
     /// When a range is unavailable, or a prepared transaction blocks the log.
     pub async fn current_lsn(&self) -> Result<Lsn, SqlError> {
-        Ok(end_of(self.log.advance(self.log.database.uncertainty_limit()).await?))
+        Ok(Lsn(self.log.advance(self.log.database.uncertainty_limit()).await?.end))
     }
 
     /// The end of the log as it is.
@@ -147,7 +146,7 @@ impl Slots {
     /// # Errors
     /// As any read.
     pub async fn sequenced_lsn(&self) -> Result<Lsn, SqlError> {
-        Ok(end_of(self.log.state().await?))
+        Ok(Lsn(self.log.state().await?.end))
     }
 
     /// Reads the slots and the state of the log.
@@ -157,16 +156,16 @@ impl Slots {
     pub async fn list(&self) -> Result<Status, SqlError> {
         let (state, stored) = self.snapshot().await?;
         let now = self.log.database.now()?;
-        let sequenced_to = state.filter(|_| !stored.is_empty()).map_or(now, |state| state.resolved);
+        let sequenced_to = if stored.is_empty() { now } else { state.resolved };
         let blocker = if sequenced_to.plus(STALL) < now { self.find_blocker().await? } else { None };
 
         let slots = stored.iter().map(|slot| slot.view(now)).collect();
-        Ok(Status { end: end_of(state), sequenced_to, keep_bytes: self.cluster.keep_bytes(), blocker, slots })
+        Ok(Status { end: Lsn(state.end), sequenced_to, keep_bytes: self.cluster.keep_bytes(), blocker, slots })
     }
 
-    pub(crate) async fn snapshot(&self) -> Result<(Option<State>, Vec<Stored>), SqlError> {
+    pub(crate) async fn snapshot(&self) -> Result<(State, Vec<Stored>), SqlError> {
         transact(&self.log.database, |reader| async move {
-            Ok((keys::get(&reader, keys::state(), LockStrength::None).await?, slot::all(&reader).await?))
+            Ok((Log::read(&reader, LockStrength::None).await?, slot::all(&reader).await?))
         })
         .await
     }
@@ -185,8 +184,4 @@ impl Slots {
         let blockers = Vec::from_iter(names.map(|name| format!("prepared transaction \"{name}\"")));
         Ok((!blockers.is_empty()).then(|| blockers.join(" or ")))
     }
-}
-
-fn end_of(state: Option<State>) -> Lsn {
-    Lsn(state.unwrap_or(State::empty(Timestamp::MIN)).end)
 }

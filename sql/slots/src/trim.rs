@@ -7,7 +7,7 @@ use bytes::Bytes;
 use sql_changes::Lsn;
 use sql_error::SqlError;
 use sql_jobs::transact;
-use txn::{Database, LockStrength, ScanRequest};
+use txn::{Database, LockStrength, ScanRequest, Timestamp, TxnOptions};
 
 use crate::keys;
 use crate::page::Page;
@@ -42,6 +42,20 @@ pub async fn trim(database: &Database, deleted: &mut Lsn, needed: Lsn) -> Result
 
         delete(database, &Vec::from_iter(pages.iter().map(|page| keys::page(page.end())))).await?;
         *deleted = end;
+    }
+    Ok(())
+}
+
+/// Deletes the keys that the records' span had at a timestamp: lanes, and any chunks that never reached the log.
+///
+/// REQUIRES: no slot needs a record up to that timestamp. Later heads stay readable as older versions of their lanes.
+pub async fn sweep(database: &Database, at: Timestamp) -> Result<(), SqlError> {
+    let past = database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
+    let mut span = Some(keys::records_span());
+    while let Some(rest) = span {
+        let found = past.scan(&ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(rest.start, rest.end) }).await?;
+        span = found.resume;
+        delete(database, &Vec::from_iter(found.rows.into_iter().map(|row| row.key))).await?;
     }
     Ok(())
 }

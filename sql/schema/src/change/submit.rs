@@ -57,6 +57,7 @@ pub(super) async fn submit(
         owner: ddl.view().user().id,
         payload: serde_json::to_value(&payload).map_err(|error| SqlError::internal(error.to_string()))?,
         index_build: index_build(ddl, change, &payload.plan),
+        ..NewJob::default()
     };
     let id = ddl.node.jobs.create(&transaction, job).await?;
 

@@ -27,7 +27,7 @@ pub async fn start(
     }
 
     let description = format!("subscription \"{name}\"");
-    let job = NewJob { kind: JOB_KIND, description, owner, payload: subscription.into(), index_build: None };
+    let job = NewJob { kind: JOB_KIND, description, owner, payload: subscription.into(), ..NewJob::default() };
     let job = Some(jobs.create(transaction, job).await?);
     write_control(transaction, subscription, &Control { job, ..control }).await
 }
