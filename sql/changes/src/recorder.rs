@@ -1,6 +1,7 @@
 //! Appends entries to the record of a transaction.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -26,6 +27,7 @@ const CHUNK_BYTES_MAX: usize = 256 << 10;
 pub struct Recorder {
     database: Database,
     lanes: Arc<Lanes>,
+    recorded_bytes: Arc<AtomicU64>,
 }
 
 /// The record of an open transaction.
@@ -45,7 +47,12 @@ struct State {
 impl Recorder {
     /// The recorder of a gateway.
     pub fn new(database: Database) -> Self {
-        Recorder { lanes: Lanes::new(database.clone()), database }
+        Recorder { lanes: Lanes::new(database.clone()), database, recorded_bytes: Arc::default() }
+    }
+
+    /// The total size of the records whose transactions have begun to commit or to prepare, as LSNs count it.
+    pub fn recorded_bytes(&self) -> u64 {
+        self.recorded_bytes.load(Ordering::Relaxed)
     }
 
     /// Adds an entry, which is undone like any other write. `region` is the home of its rows in a multi-region database.
@@ -132,6 +139,7 @@ impl Trailer for Record {
         head.was_prepared = is_prepared;
         // A clock that fails here also fails the commit.
         head.sealed_at = self.recorder.database.now().ok();
+        self.recorder.recorded_bytes.fetch_add(head.bytes, Ordering::Relaxed);
 
         let area = head.area(head.streams.first()?);
         let key = head.own_key().unwrap_or_else(|| {

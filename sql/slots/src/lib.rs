@@ -14,6 +14,7 @@
 //! - `slot_starts_at_snapshot`: a new slot's stream has exactly the changes that commit after its snapshot.
 //! - `slot_has_one_reader`: only the newest claim of a slot can move it.
 
+mod backlog;
 mod claim;
 mod create;
 #[cfg(test)]

@@ -37,6 +37,7 @@ impl Slots {
     pub fn start(manager: Arc<CatalogManager>, jobs: Arc<Jobs>, cluster: Box<dyn SlotCluster>) -> Arc<Slots> {
         let slots = Arc::new(Slots { log: Log::new(jobs.database().clone()), manager, jobs, cluster });
         slots.jobs.register(SEQUENCER_JOB, Arc::new(Sequencer(Arc::downgrade(&slots))));
+        slots.log.database.tasks().spawn("limit change records", crate::backlog::watch(Arc::downgrade(&slots)));
         slots
     }
 }

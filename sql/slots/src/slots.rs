@@ -21,8 +21,8 @@ pub const SEQUENCER_JOB: &str = "CHANGE LOG";
 /// The pause between attempts to claim a slot that another session holds.
 const CLAIM_PAUSE: Duration = Duration::from_millis(100);
 
-/// With more lag than this, the status looks for the cause.
-const STALL: Duration = Duration::from_secs(5);
+/// With more lag than this, the log counts as stalled.
+pub(crate) const STALL: Duration = Duration::from_secs(5);
 
 /// What slots need to know about the cluster.
 pub trait SlotCluster: Send + Sync {
@@ -34,6 +34,9 @@ pub trait SlotCluster: Send + Sync {
 
     /// `max_slot_wal_keep_size`, if there is a limit.
     fn keep_bytes(&self) -> Option<u64>;
+
+    /// This node's [`Recorder::recorded_bytes`](sql_changes::Recorder::recorded_bytes).
+    fn recorded_bytes(&self) -> u64;
 }
 
 /// The replication slots of the cluster, as one node uses them.

@@ -2,22 +2,31 @@
 
 use std::sync::Arc;
 
+use sql_changes::Recorder;
 use sql_error::SqlError;
 use sql_schema::cluster::ClusterView;
 use sql_slots::{SlotCluster, Slots};
 
-struct Adapter(Arc<dyn ClusterView>);
+struct Adapter {
+    cluster: Arc<dyn ClusterView>,
+    recorder: Recorder,
+}
 
 impl SlotCluster for Adapter {
     fn require_slots(&self) -> Result<(), SqlError> {
-        self.0.require(sql_catalog::LOGICAL_REPLICATION)
+        self.cluster.require(sql_catalog::LOGICAL_REPLICATION)
     }
 
     fn keep_bytes(&self) -> Option<u64> {
-        self.0.slot_keep_bytes()
+        self.cluster.slot_keep_bytes()
+    }
+
+    fn recorded_bytes(&self) -> u64 {
+        self.recorder.recorded_bytes()
     }
 }
 
 pub(super) fn start(node: &sql_backup::Node) -> Arc<Slots> {
-    Slots::start(node.manager.clone(), node.jobs.clone(), Box::new(Adapter(node.cluster.clone())))
+    let adapter = Adapter { cluster: node.cluster.clone(), recorder: node.resources.recorder.clone() };
+    Slots::start(node.manager.clone(), node.jobs.clone(), Box::new(adapter))
 }
