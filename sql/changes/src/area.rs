@@ -41,6 +41,11 @@ impl Area {
         Some((Area(Bytes::copy_from_slice(&key[..key.len() - rest.len()])), part))
     }
 
+    /// The OID of its database.
+    pub fn database(&self) -> Option<u32> {
+        keys::decode_index_prefix(&self.0)?.1.try_into().ok()
+    }
+
     /// The first key after its heads.
     pub fn heads_end(&self) -> Bytes {
         [&self.0[..], &[CHUNKS]].concat().into()

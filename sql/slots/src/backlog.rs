@@ -26,11 +26,18 @@ pub(crate) async fn watch(slots: Weak<Slots>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(slots) = slots.upgrade() else { return };
+        forget_unused_areas(&slots);
+
         match Box::pin(check(&slots, mark)).await {
             Ok(next) => mark = next,
             Err(error) => tracing::debug!(%error, "failed to check the backlog of change records; will retry"),
         }
     }
+}
+
+fn forget_unused_areas(slots: &Slots) {
+    let catalog = slots.manager.current();
+    slots.log.areas.retain(|id| catalog.database_by_id(id).is_some_and(|database| !database.captures.is_empty()));
 }
 
 /// Returns the mark to count from next.

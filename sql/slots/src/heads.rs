@@ -55,6 +55,11 @@ impl Areas {
         futures::stream::iter(reads).buffered(EXPORTS_AT_ONCE).try_concat().await
     }
 
+    /// Forgets the areas of other databases. Each known area costs a request in every step.
+    pub fn retain(&self, is_recorded: impl Fn(u32) -> bool) {
+        self.0.lock().retain(|area| area.database().is_some_and(&is_recorded));
+    }
+
     fn spans(&self) -> Vec<Span> {
         let Span { mut start, end } = keys::records_span();
         let mut spans = Vec::new();

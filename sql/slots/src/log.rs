@@ -28,7 +28,7 @@ const HISTORY: Duration = Duration::from_secs(300);
 /// A node's access to the log.
 pub struct Log {
     pub database: Database,
-    areas: Areas,
+    pub areas: Areas,
     /// Lets concurrent callers on this node share a step.
     turn: tokio::sync::Mutex<()>,
 }
