@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use sql_catalog::{ANY_TABLE, Capture, CaptureScope, DatabaseDescriptor, Descriptor, JobLocks, LockMode};
+use sql_catalog::{ANY_TABLE, Capture, CaptureScope, Catalog, DatabaseDescriptor, Descriptor, JobLocks, LockMode};
 use sql_error::{RetryScope, SqlError, code};
 use sql_jobs::JobId;
 use txn::Timestamp;
@@ -82,12 +82,10 @@ impl Slots {
 
 /// Stores the slot together with its capture. Returns once every node has that.
 async fn start_recording(slots: &Slots, locks: &mut JobLocks, new: &NewSlot, claim: &Claim) -> Result<(), SqlError> {
-    let mut step = locks.begin().await?;
-    let found = step.catalog().database_by_id(new.database);
-    let mut database = DatabaseDescriptor::clone(found.ok_or_else(|| {
-        SqlError::new(code::INVALID_CATALOG_NAME, format!("database with OID {} does not exist", new.database))
-    })?);
+    Box::pin(place_records(slots, locks, new.database)).await?;
 
+    let mut step = locks.begin().await?;
+    let mut database = database_in(step.catalog(), new.database)?;
     let created_ns = claim.lease.holder.since.wall_ns;
     database.captures.retain(|capture| capture.slot != new.name);
     database.captures.push(Capture { slot: new.name.clone(), created_ns, scope: new.scope.clone() });
@@ -131,6 +129,24 @@ async fn start_recording(slots: &Slots, locks: &mut JobLocks, new: &NewSlot, cla
         slots.jobs.start(JobId(job));
     }
     Ok(())
+}
+
+/// Moves the ranges of a confined database's records before any row is copied there (`domicile_holds`).
+async fn place_records(slots: &Slots, locks: &mut JobLocks, id: u32) -> Result<(), SqlError> {
+    let mut step = locks.begin().await?;
+    let database = database_in(step.catalog(), id)?;
+    let Some(zones) = database.confined_record_zones().filter(|_| database.captures.is_empty()) else { return Ok(()) };
+
+    if !database.has_change_records {
+        step.put(Descriptor::Database(DatabaseDescriptor { has_change_records: true, ..database })).await?;
+        locks.commit(step).await?;
+    }
+    slots.cluster.wait_for_placement(zones).await
+}
+
+fn database_in(catalog: &Catalog, id: u32) -> Result<DatabaseDescriptor, SqlError> {
+    let missing = || SqlError::new(code::INVALID_CATALOG_NAME, format!("database with OID {id} does not exist"));
+    Ok(DatabaseDescriptor::clone(catalog.database_by_id(id).ok_or_else(missing)?))
 }
 
 fn check_name(name: &str) -> Result<(), SqlError> {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_methods::async_methods;
+use kv_types::zone::SpanConfig;
 use sql_catalog::CatalogManager;
 use sql_changes::Lsn;
 use sql_error::{SqlError, code};
@@ -25,6 +27,7 @@ const CLAIM_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const STALL: Duration = Duration::from_secs(5);
 
 /// What slots need to know about the cluster.
+#[async_methods]
 pub trait SlotCluster: Send + Sync {
     /// Checks that the cluster version allows slots.
     ///
@@ -37,6 +40,12 @@ pub trait SlotCluster: Send + Sync {
 
     /// This node's [`Recorder::recorded_bytes`](sql_changes::Recorder::recorded_bytes).
     fn recorded_bytes(&self) -> u64;
+
+    /// Waits until no replica of these spans is on a node that their committed zones forbid.
+    ///
+    /// # Errors
+    /// 55000 if the ranges do not move within a minute.
+    async fn wait_for_placement(&self, zones: Vec<SpanConfig>) -> Result<(), SqlError>;
 }
 
 /// The replication slots of the cluster, as one node uses them.

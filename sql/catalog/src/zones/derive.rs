@@ -71,6 +71,19 @@ pub(super) fn of_change_records(database: &DatabaseDescriptor) -> Vec<SpanConfig
     std::iter::once(None).chain(regions.map(Some)).map(config).collect()
 }
 
+impl DatabaseDescriptor {
+    /// The zones of its change records, if they forbid some nodes.
+    pub fn confined_record_zones(&self) -> Option<Vec<SpanConfig>> {
+        let zones = of_change_records(self);
+        let is_confined = zones.iter().any(|zone| confines(&zone.options));
+        is_confined.then_some(zones)
+    }
+}
+
+fn confines(zone: &ZoneOptions) -> bool {
+    zone.get(CONSTRAINTS).and_then(|text| Constraints::parse(text)).is_some_and(|constraints| constraints.is_confining())
+}
+
 /// A table with the database that it inherits from.
 #[derive(Clone, Copy, Debug)]
 pub struct TableZones<'a> {
@@ -104,8 +117,7 @@ impl<'a> TableZones<'a> {
         }
         let indexes = self.table.all_indexes().chain(self.table.shadow_indexes());
         let own = indexes.flat_map(|index| index.partitions.iter().map(|part| &part.zone).chain([&index.zone]));
-        let mut constraints = own.chain(self.levels()).filter_map(|zone| zone.get(CONSTRAINTS));
-        constraints.any(|text| Constraints::parse(text).is_some_and(|constraints| constraints.is_confining()))
+        own.chain(self.levels()).any(confines)
     }
 
     /// What the table sets, with what it inherits from its database.
