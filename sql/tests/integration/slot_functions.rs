@@ -74,6 +74,9 @@ fn creating_a_slot_needs_the_privilege_and_a_transaction_without_writes() {
         run_all(&mut a, &["CREATE TABLE t (id int)", "CREATE ROLE plain", "BEGIN", "INSERT INTO t VALUES (1)"]).await;
         assert_fails(&mut a, create, "25001").await;
 
+        run_all(&mut a, &["ROLLBACK", "CREATE SEQUENCE s", "BEGIN", "SELECT nextval('s')"]).await;
+        assert_fails(&mut a, create, "25001").await;
+
         run_all(&mut a, &["ROLLBACK", "SET ROLE plain"]).await;
         assert_fails(&mut a, create, "42501").await;
     });

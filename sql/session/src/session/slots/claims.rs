@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql_catalog::CaptureScope;
+use sql_catalog::{CaptureScope, LockMode};
 use sql_error::{SqlError, code};
 use sql_slots::{Claim, NewSlot};
 use txn::Timestamp;
@@ -50,7 +50,9 @@ impl Session {
         scope: CaptureScope,
         is_temporary: bool,
     ) -> Result<(Arc<Claim>, Timestamp), SqlError> {
-        if self.has_written() {
+        // Creation would also wait for this transaction's lock on a sequence, or on a table that it has analyzed.
+        let locks = self.open.handle.as_ref().map(|handle| handle.pin.locks()).unwrap_or_default();
+        if self.has_written() || locks.iter().any(|(_, mode)| mode.conflicts_with(LockMode::Share)) {
             let message = "cannot create logical replication slot in transaction that has performed writes";
             return Err(SqlError::new(code::ACTIVE_SQL_TRANSACTION, message));
         }
