@@ -11,8 +11,8 @@ pub const LOGICAL_REPLICATION: Feature = Feature::v6("logical replication");
 /// Stands for every table in a wait for locks. A transaction that records changes without a table notes a use of it.
 pub const ANY_TABLE: u32 = 0;
 
-/// The table ID in the keys of change records. No relation has it.
-const RECORDS_TABLE: u64 = 2;
+/// The table ID in the keys of change records. No relation has it. Their index ID is the database's OID.
+pub const CHANGE_RECORDS_TABLE: u32 = 2;
 
 /// What one replication slot needs from its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,12 +44,13 @@ pub enum CaptureScope {
 
 /// The span of all change records, `[start, end)`.
 pub fn change_records_span() -> (Bytes, Bytes) {
-    (keys::table_prefix(RECORDS_TABLE).into(), keys::table_prefix(RECORDS_TABLE + 1).into())
+    let table = u64::from(CHANGE_RECORDS_TABLE);
+    (keys::table_prefix(table).into(), keys::table_prefix(table + 1).into())
 }
 
 /// The prefix of a database's change records, or of those in one of its regions. The empty name is the primary region.
 pub fn change_records_prefix(database: u32, region: Option<&str>) -> Vec<u8> {
-    let mut prefix = keys::index_prefix(RECORDS_TABLE, database.into());
+    let mut prefix = keys::index_prefix(CHANGE_RECORDS_TABLE.into(), database.into());
     if let Some(region) = region {
         encoding::put_bytes_raw(&mut prefix, region.as_bytes());
     }

@@ -98,7 +98,10 @@ mod writer;
 mod zones;
 
 pub use built_in_trigger::BuiltInTrigger;
-pub use captures::{ANY_TABLE, Capture, CaptureScope, LOGICAL_REPLICATION, change_records_prefix, change_records_span};
+pub use captures::{
+    ANY_TABLE, CHANGE_RECORDS_TABLE, Capture, CaptureScope, LOGICAL_REPLICATION, change_records_prefix,
+    change_records_span,
+};
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,

@@ -73,7 +73,8 @@ impl Slots {
         assert!(state.resolved >= drained, "slot_starts_at_snapshot: the snapshot may miss an unrecorded commit");
 
         // A slot that was lost during the wait stays temporary, so that it goes with the error.
-        let finish = |slot: &mut Stored| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary || slot.is_lost);
+        let finish =
+            |slot: &mut Stored| (slot.confirmed, slot.is_temporary) = (state.end, new.is_temporary || slot.is_lost);
         claim.lease.update(finish).await?;
         claim.lease.check()?;
         Ok((claim, state.resolved))

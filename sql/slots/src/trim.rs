@@ -53,7 +53,8 @@ pub async fn sweep(database: &Database, at: Timestamp) -> Result<(), SqlError> {
     let past = database.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() })?;
     let mut span = Some(keys::records_span());
     while let Some(rest) = span {
-        let found = past.scan(&ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(rest.start, rest.end) }).await?;
+        let found =
+            past.scan(&ScanRequest { max_bytes: PAGE_BYTES, ..ScanRequest::over(rest.start, rest.end) }).await?;
         span = found.resume;
         delete(database, &Vec::from_iter(found.rows.into_iter().map(|row| row.key))).await?;
     }

@@ -81,7 +81,9 @@ impl DatabaseDescriptor {
 }
 
 fn confines(zone: &ZoneOptions) -> bool {
-    zone.get(CONSTRAINTS).and_then(|text| Constraints::parse(text)).is_some_and(|constraints| constraints.is_confining())
+    zone.get(CONSTRAINTS)
+        .and_then(|text| Constraints::parse(text))
+        .is_some_and(|constraints| constraints.is_confining())
 }
 
 /// A table with the database that it inherits from.

@@ -56,7 +56,7 @@ pub(crate) async fn place_new_indexes(
     place_in_transaction(ddl, vec![(table_id, indexes)]).await
 }
 
-/// Places the spans of the regions that the transaction has added to a database's REGIONAL BY ROW tables.
+/// Places the spans of the regions that the transaction has added to a database's REGIONAL BY ROW tables and change records.
 pub(crate) async fn place_new_regions(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor) -> Result<(), SqlError> {
     let (catalog, committed) = (ddl.catalog(), ddl.node.manager.current());
     let mut tables = Vec::new();
@@ -73,6 +73,13 @@ pub(crate) async fn place_new_regions(ddl: &mut Ddl<'_>, database: &DatabaseDesc
             let indexes = table.all_indexes().map(|index| (index.index_id, of_index(index)));
             tables.push((table.id, indexes.filter(|(_, spans)| !spans.is_empty()).collect()));
         }
+    }
+
+    let old = committed.database_by_id(database.id).and_then(|old| old.confined_record_zones()).unwrap_or_default();
+    let mut records = database.confined_record_zones().unwrap_or_default();
+    records.retain(|zone| old.iter().all(|old| old.start != zone.start));
+    if database.has_change_records && !records.is_empty() {
+        tables.push((sql_catalog::CHANGE_RECORDS_TABLE, [(database.id, records)].into()));
     }
     place_in_transaction(ddl, tables).await
 }

@@ -31,12 +31,16 @@ impl SlotCluster for Adapter {
 
     async fn wait_for_placement(&self, zones: Vec<SpanConfig>) -> Result<(), SqlError> {
         // A warning about too few nodes would repeat that of the database's tables.
-        let spans = [(0, [(0, zones)].into())];
+        let spans = [(sql_catalog::CHANGE_RECORDS_TABLE, [(0, zones)].into())];
         sql_schema::wait_for_placement(&self.database, &*self.cluster, &spans).await.map(drop)
     }
 }
 
 pub(super) fn start(node: &sql_backup::Node) -> Arc<Slots> {
-    let adapter = Adapter { database: node.database.clone(), cluster: node.cluster.clone(), recorder: node.resources.recorder.clone() };
+    let adapter = Adapter {
+        database: node.database.clone(),
+        cluster: node.cluster.clone(),
+        recorder: node.resources.recorder.clone(),
+    };
     Slots::start(node.manager.clone(), node.jobs.clone(), Box::new(adapter))
 }
