@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -105,6 +106,7 @@ def cluster(binary: str, first_port: int, directory: Path) -> Iterator[Cluster]:
     try:
         for node in range(NODES):
             nodes.start(node)
+        eventually(lambda: socket.create_connection(("127.0.0.1", first_port + NODES))).close()
         init = [binary, "init", "--insecure", f"--host=127.0.0.1:{first_port + NODES}"]
         subprocess.run(init, stdout=subprocess.DEVNULL, check=True, timeout=120)
         for port in nodes.ports:
