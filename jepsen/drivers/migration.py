@@ -115,6 +115,12 @@ def check_obstacles(migration: Migration) -> None:
     migration.run("--check", fails_with=remedy)
     migration.run(fails_with=remedy)
     query(source, remedy)
+
+    query(source, "CREATE TABLE doubled (n int, key int GENERATED ALWAYS AS (2 * n) STORED PRIMARY KEY)")
+    migration.run("--check", fails_with="has the generated column key")
+    query(source, "ALTER TABLE doubled ADD CHECK (n > 0) NOT VALID")
+    migration.run("--check", fails_with="doubled_n_check of public.doubled is NOT VALID")
+    query(source, "DROP TABLE doubled")
     migration.run("--check")
     assert query(nodes, objects) == before and not query(source, SCHEMAS), "the check has left something behind"
 

@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::session::sqlstate;
 
 /// The copy has a temporary slot beside the subscription's, and a connection for it and for each of its four workers.
-const OBSTACLES: [&str; 12] = [
+const OBSTACLES: [&str; 13] = [
     "SELECT 'the source is a standby', 'Name its primary in --from.' WHERE pg_is_in_recovery()",
     "SELECT format('wal_level is %s', setting), 'ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL.'
     FROM pg_settings WHERE name = 'wal_level' AND setting <> 'logical'",
@@ -25,6 +25,14 @@ const OBSTACLES: [&str; 12] = [
     FROM relations r WHERE relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f' AND NOT EXISTS (
         SELECT FROM pg_index WHERE indrelid = r.oid AND indisvalid AND indimmediate
         AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END) ORDER BY 1",
+    // A target gets PostgreSQL 18's rule for REPLICA IDENTITY FULL from every source after 15.
+    "SELECT format('the replica identity of table %s has the generated column %I, which is not published, so its '
+        'updates and deletes would fail', label, attname),
+        'Make a primary key or a unique index without generated columns its REPLICA IDENTITY.'
+    FROM relations r JOIN pg_attribute ON attrelid = r.oid WHERE relkind = 'r' AND attgenerated <> '' AND (
+        relreplident = 'f' AND current_setting('server_version_num')::int >= 160000 OR EXISTS (
+            SELECT FROM pg_index WHERE indrelid = r.oid AND attnum = ANY (indkey[0:indnkeyatts - 1])
+            AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)) ORDER BY 1",
     "SELECT format('table %s is unlogged, so its rows cannot be replicated', label), format('ALTER TABLE %s SET LOGGED;', label)
     FROM relations WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1",
     "SELECT format('the database has %s large objects, which are not replicated', count(*)),
@@ -57,7 +65,12 @@ const MD5_PASSWORDS: &str = r"SELECT format('role %I has an MD5 password, which 
         format('In psql: SET password_encryption = ''scram-sha-256''; and then \password %I', rolname)
     FROM pg_authid WHERE rolpassword LIKE 'md5%' ORDER BY 1";
 
-const WARNINGS: [&str; 6] = [
+const WARNINGS: [&str; 7] = [
+    "SELECT format('the constraint %I of %s is NOT VALID, and a row that violates it stops the copy', conname,
+            coalesce(label, contypid::regtype::text)), 'Correct such rows, and VALIDATE it.'
+    FROM pg_constraint LEFT JOIN relations r ON r.oid = conrelid
+    WHERE NOT convalidated AND contype IN ('c', 'n') AND connamespace IN (SELECT oid FROM schemas)
+        AND NOT pg_get_constraintdef(pg_constraint.oid) LIKE '%NOT ENFORCED' ORDER BY 1",
     "SELECT format('the materialized view %s is not replicated', label),
         'It is refreshed just before each switch. Refresh it again if it must be current.'
     FROM relations WHERE relkind = 'm' AND relispopulated ORDER BY 1",
