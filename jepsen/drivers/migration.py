@@ -7,7 +7,7 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import psycopg
@@ -21,6 +21,7 @@ ACTIONS = {"target": "--switch-over", "source": "--fall-back"}
 FENCED = "SELECT FROM pg_event_trigger WHERE evtname = 'meridian_migration'"
 LEFTOVERS = """SELECT slot_name FROM pg_replication_slots UNION ALL SELECT subname FROM pg_subscription
     UNION ALL SELECT pubname FROM pg_publication"""
+PAST_THE_FENCE = "?options=-cdefault_transaction_read_only%3Doff%20-csession_replication_role%3Dreplica"
 SCHEMAS = "SELECT FROM pg_namespace WHERE nspname = 'meridian_migration'"
 
 
@@ -37,6 +38,8 @@ class Migration:
     source_port: int
     database: str
     mutant: str | None
+    # A pause may include the recovery of a killed node.
+    max_pause: str = "30s"
 
     @property
     def databases(self) -> dict[str, str]:
@@ -45,8 +48,7 @@ class Migration:
     def start(self, *flags: str) -> subprocess.Popen[str]:
         print(f"$ meridian migrate {' '.join(flags)}", flush=True)
         command = [self.nodes.binary, "migrate", "--from", self.databases["source"], "--to", self.databases["target"]]
-        # A pause may include the recovery of a killed node.
-        command += [f"--pg-dump={self.programs}/pg_dump", "--max-pause=30s", *flags]
+        command += [f"--pg-dump={self.programs}/pg_dump", f"--max-pause={self.max_pause}", *flags]
         environment = {"MERIDIAN_MUTANT": self.mutant} if self.mutant else {}
         return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment)
 
@@ -136,18 +138,43 @@ def check_copy(migration: Migration) -> None:
 
 
 def check_refusals(migration: Migration) -> None:
-    source, target = migration.databases.values()
-    past_the_fence = f"{target}?options=-cdefault_transaction_read_only%3Doff%20-csession_replication_role%3Dreplica"
+    source, past_the_fence = migration.databases["source"], migration.databases["target"] + PAST_THE_FENCE
 
-    query(source, "INSERT INTO prices VALUES (1, 2.50)")
+    # pgbench leaves this account alone.
+    query(source, "INSERT INTO prices VALUES (1, 2.50); INSERT INTO pgbench_accounts VALUES (0, 1, 0, '')")
     migration.kill_at("source", at_step("aligning"))
     migration.run()
     query(past_the_fence, "UPDATE prices SET price = 2.5")
     migration.run("--switch-over", fails_with="table public.prices differs")
     migration.run(fails_with="without an equal on the target: (1)")
     migration.run("--switch-over", fails_with="has found a difference")
-    query(past_the_fence, "UPDATE prices SET price = 2.50")
+
+    # The repair damages a table that was equal.
+    query(past_the_fence, "UPDATE prices SET price = 2.50; UPDATE pgbench_accounts SET bid = 2 WHERE aid = 0")
+    migration.run(fails_with="differences in public.pgbench_accounts")
+    query(past_the_fence, "UPDATE pgbench_accounts SET bid = 1 WHERE aid = 0")
     migration.run()
+
+
+def check_schema_changes(migration: Migration) -> None:
+    source, past_the_fence = migration.databases["source"], migration.databases["target"] + PAST_THE_FENCE
+
+    query(source, "ALTER TABLE pgbench_accounts ALTER bid TYPE int USING CASE aid WHEN 0 THEN 2 ELSE bid END")
+    replace(migration, max_pause="2m").run("--switch-over", fails_with="table public.pgbench_accounts differs")
+    query(past_the_fence, "UPDATE pgbench_accounts SET bid = 2 WHERE aid = 0")
+
+    query(source, "ALTER TABLE prices DROP price, ADD price numeric")
+    migration.run(fails_with="column public.prices.price has changed")
+    query(past_the_fence, "UPDATE prices SET price = NULL")
+
+    [(name,)] = query(source, "SELECT pubname FROM pg_publication")
+    for address in [source, past_the_fence]:
+        query(address, "CREATE TABLE added (id int PRIMARY KEY)")
+    migration.run("--accept-schema-changes", fails_with="table public.added is not published")
+    query(source, f"ALTER PUBLICATION {name} ADD TABLE added")
+    migration.run("--accept-schema-changes", fails_with="table public.added is not subscribed")
+    query(past_the_fence, f"ALTER SUBSCRIPTION {name} REFRESH PUBLICATION WITH (copy_data = false)")
+    migration.run("--accept-schema-changes")
 
     query(source, "CREATE TABLE unpublished ()")
     migration.run("--switch-over", fails_with="relation public.unpublished is new")
@@ -200,6 +227,7 @@ def move_pgbench(migration: Migration, scale: int, rate: int) -> None:
             load.start_auditor(side)
         if not migration.mutant:
             check_refusals(migration)
+            check_schema_changes(migration)
         check_switches(migration, load)
     finally:
         load.stop()

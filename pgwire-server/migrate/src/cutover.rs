@@ -42,6 +42,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
     migration.advance(Step::Switching).await?;
     let mut sequences = prepare(migration, &tables).await?;
     let fingerprint = inventory::fingerprint(&mut migration.standby.session).await?;
+    let files = inventory::files(&mut migration.standby.session).await?;
     let caught_up = timeout(CATCH_UP_LIMIT, replication::catch_up(migration)).await;
     caught_up.map_err(|_| anyhow!("the standby lags too much for --max-pause: try again under less load"))??;
 
@@ -57,6 +58,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
     std::mem::swap(&mut migration.primary, &mut migration.standby);
     migration.state.primary = migration.primary.side();
     migration.state.fingerprint = fingerprint;
+    migration.state.files = files;
     migration.advance(Step::Admitting).await?;
     admit(migration).await?;
     println!(
@@ -136,7 +138,7 @@ async fn pause(
     *activity = "copying sequences";
     sequences.copy(migration).await?;
 
-    *activity = "comparing tables";
+    *activity = "comparing tables, including all that were truncated or rewritten since the last verification";
     let compared = verify::while_fenced(migration, tables, budget).await?;
 
     *activity = "creating the reverse slot, which waits for the running transactions of the standby's server";
@@ -184,7 +186,7 @@ async fn refresh_materialized_views(migration: &mut Migration) -> Result<()> {
 }
 
 async fn smallest_first(migration: &mut Migration) -> Result<Vec<Table>> {
-    let mut tables = migration.tables().await?;
+    let mut tables = migration.replicated_tables().await?;
     let sizes = inventory::sizes(&mut migration.server(Side::Source).session).await?;
     tables.sort_by_key(|table| sizes.get(&table.name).map(|size| size.bytes));
     Ok(tables)

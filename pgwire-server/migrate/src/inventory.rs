@@ -22,8 +22,8 @@ const DEFINITIONS: &str = "
             relrowsecurity, relforcerowsecurity, pg_get_expr(relpartbound, oid),
             CASE WHEN relkind IN ('v', 'm') THEN pg_get_viewdef(oid) END)
         FROM relations WHERE relkind NOT IN ('i', 'I')
-    UNION ALL SELECT 'column ' || label || '.' || attname::text, concat_ws(',', atttypid, atttypmod, attcollation, attnotnull,
-            attidentity, attgenerated, attacl, pg_get_expr(adbin, adrelid))
+    UNION ALL SELECT 'column ' || label || '.' || attname::text, concat_ws(',', attnum, atttypid, atttypmod, attcollation,
+            attnotnull, attidentity, attgenerated, attacl, pg_get_expr(adbin, adrelid))
         FROM relations r JOIN pg_attribute ON attrelid = r.oid LEFT JOIN pg_attrdef ON adrelid = r.oid AND adnum = attnum
         WHERE attnum > 0 AND NOT attisdropped AND relkind IN ('r', 'p', 'c')
     UNION ALL SELECT 'index ' || label, concat_ws(',', pg_get_indexdef(r.oid), indisreplident)
@@ -110,6 +110,12 @@ pub(crate) async fn sizes(source: &mut Session) -> Result<BTreeMap<String, Size>
 pub(crate) async fn relations(session: &mut Session, condition: &str) -> Result<Vec<String>> {
     let query = format!("{WITH_RELATIONS} SELECT nspname, relname FROM relations r WHERE {condition} ORDER BY r.oid");
     Ok(session.rows::<2>(&query).await?.iter().map(|[schema, name]| qualified(schema, name)).collect())
+}
+
+/// The `relfilenode` of each table, as an array in text form. Rewriting or truncating a table gives it a new one.
+pub(crate) async fn files(session: &mut Session) -> Result<String> {
+    let query = format!("{WITH_RELATIONS} SELECT coalesce(array_agg(relfilenode), '{{}}') FROM relations WHERE relkind = 'r'");
+    session.value(&query).await
 }
 
 /// Comparable only with another fingerprint of the same database, because it includes OIDs.

@@ -1,8 +1,10 @@
 //! A migration whose target has its schema: both locked servers, and the state.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
+use sql_upstream::quote_literal;
 
 use crate::fence;
 use crate::inventory::{self, Table};
@@ -66,24 +68,45 @@ impl Migration {
         Ok(tables)
     }
 
-    /// Takes the primary's schema as the expected one, if all of its tables are replicated.
-    pub async fn accept_schema_changes(&mut self) -> Result<()> {
+    /// The same, once each is published and subscribed. Otherwise one could be equal now, and miss later changes.
+    pub async fn replicated_tables(&mut self) -> Result<Vec<Table>> {
         let tables = self.tables().await?;
         let name = self.state.replication_name();
-        let condition = format!(
+        let is_published = format!(
             "r.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '{name}')"
         );
-        let published = inventory::relations(&mut self.primary.session, &condition).await?;
-        if let Some(table) = tables.iter().find(|table| !published.contains(&table.name)) {
-            bail!(
-                "table {0} is not replicated: run ALTER PUBLICATION {name} ADD TABLE {0} on the {1}, \
-             and ALTER SUBSCRIPTION {name} REFRESH PUBLICATION on the {2}",
-                table.label,
-                self.primary.side(),
-                self.standby.side()
-            );
-        }
+        let is_subscribed = format!(
+            "r.oid IN (SELECT srrelid FROM pg_subscription_rel JOIN pg_subscription s ON s.oid = srsubid
+                WHERE subname = '{name}' AND srsubstate = 'r')"
+        );
+        let published = BTreeSet::from_iter(inventory::relations(&mut self.primary.session, &is_published).await?);
+        let subscribed = BTreeSet::from_iter(inventory::relations(&mut self.standby.session, &is_subscribed).await?);
 
+        let refresh = format!(
+            "ALTER SUBSCRIPTION {name} REFRESH PUBLICATION on the {}, and wait for the table's copy",
+            self.standby.side()
+        );
+        for Table { name: table, label, .. } in &tables {
+            ensure!(
+                published.contains(table),
+                "table {label} is not published: run ALTER PUBLICATION {name} ADD TABLE {label} on the {}, then {refresh}",
+                self.primary.side()
+            );
+            ensure!(subscribed.contains(table), "table {label} is not subscribed: run {refresh}");
+        }
+        Ok(tables)
+    }
+
+    /// The quoted names of the tables that have a new file since they were verified. `ALTER TABLE … TYPE … USING` can
+    /// change their rows without a trace in the stream or in the schema.
+    pub async fn rewritten_tables(&mut self) -> Result<Vec<String>> {
+        let condition = format!("relkind = 'r' AND relfilenode <> ALL ({}::oid[])", quote_literal(&self.state.files));
+        inventory::relations(&mut self.primary.session, &condition).await
+    }
+
+    /// Takes the primary's schema as the expected one.
+    pub async fn accept_schema_changes(&mut self) -> Result<()> {
+        self.tables().await?;
         fence::extend(&mut self.standby).await?;
         self.state.fingerprint = inventory::fingerprint(&mut self.primary.session).await?;
         self.state.verification = Verification::NotRun;

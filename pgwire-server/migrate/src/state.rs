@@ -60,6 +60,8 @@ pub(crate) struct State {
     pub verification: Verification,
     /// The primary's schema when it was copied, or became the primary.
     pub fingerprint: Fingerprint,
+    /// The primary's [`inventory::files`] when it was verified, or became the primary.
+    pub files: String,
 }
 
 impl State {
@@ -68,8 +70,8 @@ impl State {
             return Ok(None);
         }
 
-        let query = "SELECT id, primary_side, step, verification, fingerprint FROM meridian_migration.state";
-        let [id, primary, step, verification, fingerprint] = source.row(query).await?;
+        let query = "SELECT id, primary_side, step, verification, fingerprint, files FROM meridian_migration.state";
+        let [id, primary, step, verification, fingerprint, files] = source.row(query).await?;
         let definitions = fingerprint.lines().filter_map(|line| line.split_once(' '));
         Ok(Some(State {
             id,
@@ -77,18 +79,25 @@ impl State {
             step: parse(&STEPS, &step)?,
             verification: parse(&VERIFICATIONS, &verification)?,
             fingerprint: definitions.map(|(hash, object)| (object.to_owned(), hash.to_owned())).collect(),
+            files,
         }))
     }
 
     pub async fn create(source: &mut Session, fingerprint: Fingerprint) -> Result<State> {
         let id = source.value("SELECT left(md5(gen_random_uuid()::text), 12)").await?;
-        let state =
-            State { id, primary: Side::Source, step: Step::Schema, verification: Verification::NotRun, fingerprint };
+        let state = State {
+            id,
+            primary: Side::Source,
+            step: Step::Schema,
+            verification: Verification::NotRun,
+            fingerprint,
+            files: "{}".to_owned(),
+        };
 
         let statements = format!(
             "{SHARED_OBJECTS};
             CREATE TABLE meridian_migration.state
-                (id text PRIMARY KEY, primary_side text, step text, verification text, fingerprint text);
+                (id text PRIMARY KEY, primary_side text, step text, verification text, fingerprint text, files oid[]);
             CREATE TABLE meridian_migration.verified (table_name text PRIMARY KEY);
             INSERT INTO meridian_migration.marker VALUES (1, '');
             INSERT INTO meridian_migration.state (id) VALUES ({});
@@ -140,11 +149,13 @@ impl State {
     fn update(&self) -> String {
         let fingerprint = String::from_iter(self.fingerprint.iter().map(|(object, hash)| format!("{hash} {object}\n")));
         format!(
-            "UPDATE meridian_migration.state SET primary_side = '{}', step = '{}', verification = '{}', fingerprint = {}",
+            "UPDATE meridian_migration.state SET primary_side = '{}', step = '{}', verification = '{}',
+                fingerprint = {}, files = {}",
             label(&SIDES, self.primary),
             label(&STEPS, self.step),
             label(&VERIFICATIONS, self.verification),
-            quote_literal(&fingerprint)
+            quote_literal(&fingerprint),
+            quote_literal(&self.files)
         )
     }
 }

@@ -13,7 +13,7 @@ use anyhow::{Result, bail};
 use sql_upstream::quote_literal;
 use tokio::time::Instant;
 
-use crate::inventory::Table;
+use crate::inventory::{self, Table};
 use crate::migration::Migration;
 use crate::progress::{Bar, Progress, counted, listed};
 use crate::server::Side;
@@ -22,11 +22,12 @@ use crate::state::Verification;
 use difference::Pair;
 use snapshots::Snapshots;
 
-/// Compares all tables, and records the result. After an interruption or a difference, it skips those found equal.
+/// Compares all tables, and records the result. After an interruption, it skips those found equal.
 pub(crate) async fn while_running(migration: &mut Migration) -> Result<()> {
     migration.require_unchanged().await?;
-    let tables = migration.tables().await?;
+    let tables = migration.replicated_tables().await?;
     let total = tables.len();
+    forget_outdated_results(migration).await?;
 
     let source = &mut migration.server(Side::Source).session;
     let verified = BTreeSet::from_iter(source.column("SELECT table_name FROM meridian_migration.verified").await?);
@@ -60,21 +61,26 @@ pub(crate) async fn while_running(migration: &mut Migration) -> Result<()> {
         bail!("verification has found differences in {}", listed(&different));
     }
     migration.require_unchanged().await?;
-    record(migration, Verification::Equal).await?;
     migration.forget_verified_tables().await?;
+    record(migration, Verification::Equal).await?;
     println!("Verified {}: the source and the target are equal.", counted(total, "table"));
     Ok(())
 }
 
-/// Compares tables in order, until the budget is spent. Neither side may be changing. Returns how many it has compared.
+/// Compares the rewritten tables, and then the others in order until the budget is spent. Neither side may be changing.
+/// Returns how many it has compared.
 pub(crate) async fn while_fenced(
     migration: &mut Migration,
     tables: &[Table],
     budget: Option<Duration>,
 ) -> Result<usize> {
     let started = Instant::now();
-    for (compared, table) in tables.iter().enumerate() {
-        let limit = budget.map(|budget| budget.saturating_sub(started.elapsed()));
+    let rewritten = migration.rewritten_tables().await?;
+    let (required, others): (Vec<&Table>, Vec<&Table>) =
+        tables.iter().partition(|table| rewritten.contains(&table.name));
+
+    for (compared, table) in required.iter().chain(&others).enumerate() {
+        let limit = budget.filter(|_| compared >= required.len()).map(|budget| budget.saturating_sub(started.elapsed()));
         if limit.is_some_and(|limit| limit.as_millis() == 0) {
             return Ok(compared);
         }
@@ -92,6 +98,17 @@ pub(crate) async fn while_fenced(
         }
     }
     Ok(tables.len())
+}
+
+/// A table that was equal may have been rewritten since, or changed by the repair of another, as with `TRUNCATE … CASCADE`.
+async fn forget_outdated_results(migration: &mut Migration) -> Result<()> {
+    let files = inventory::files(&mut migration.primary.session).await?;
+    if migration.state.verification == Verification::Different || !migration.rewritten_tables().await?.is_empty() {
+        migration.forget_verified_tables().await?;
+        migration.state.files = files;
+        record(migration, Verification::NotRun).await?;
+    }
+    Ok(())
 }
 
 async fn record(migration: &mut Migration, verification: Verification) -> Result<()> {
