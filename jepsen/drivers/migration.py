@@ -17,6 +17,7 @@ from migration_servers import Cluster, cluster, connect, postgresql, postgresql_
 
 TIMEOUT_SECONDS = 1800
 COMMAND_SECONDS = 600
+PASSWORD = "not-for-the-log"
 ACTIONS = {"target": "--switch-over", "source": "--fall-back"}
 FENCED = "SELECT FROM pg_event_trigger WHERE evtname = 'meridian_migration'"
 LEFTOVERS = """SELECT slot_name FROM pg_replication_slots UNION ALL SELECT subname FROM pg_subscription
@@ -48,6 +49,7 @@ class Migration:
     def start(self, *flags: str) -> subprocess.Popen[str]:
         print(f"$ meridian migrate {' '.join(flags)}", flush=True)
         command = [self.nodes.binary, "migrate", "--from", self.databases["source"], "--to", self.databases["target"]]
+        command.append(f"--advertise-to={self.databases['target']}?password={PASSWORD}")
         command += [f"--pg-dump={self.programs}/pg_dump", f"--max-pause={self.max_pause}", *flags]
         environment = {"MERIDIAN_MUTANT": self.mutant} if self.mutant else {}
         return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment)
@@ -113,6 +115,10 @@ def check_obstacles(migration: Migration) -> None:
     before = query(nodes, objects)
     query(source, "CREATE ROLE teller LOGIN PASSWORD 'test'; GRANT SELECT ON pgbench_accounts TO teller")
 
+    # The database's owner can put a function before the built-in one.
+    trap = "CREATE FUNCTION lower(text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RAISE ''called by the superuser''; END'"
+    query(source, f"{trap}; ALTER DATABASE {migration.database} SET search_path = public, pg_catalog")
+
     remedy = "ALTER TABLE public.pgbench_history REPLICA IDENTITY FULL"
     migration.run("--check", fails_with=remedy)
     migration.run(fails_with=remedy)
@@ -125,6 +131,7 @@ def check_obstacles(migration: Migration) -> None:
     query(source, "DROP TABLE doubled")
     migration.run("--check")
     assert query(nodes, objects) == before and not query(source, SCHEMAS), "the check has left something behind"
+    query(source, f"DROP FUNCTION public.lower; ALTER DATABASE {migration.database} RESET search_path")
 
 
 def check_copy(migration: Migration) -> None:
@@ -283,6 +290,8 @@ def run_checks(arguments: argparse.Namespace, directory: Path) -> None:
             (directory / "application").mkdir()
             migration = Migration(nodes, programs, arguments.port, application.database, None)
             move_application(migration, application, directory / "application")
+
+        assert PASSWORD not in (directory / "postgresql.log").read_text(), "PostgreSQL has logged the target's password"
 
 
 def main() -> None:

@@ -56,7 +56,7 @@ def postgresql(programs: Path, port: int, log: Path, syncs: bool = False) -> Ite
         initdb = [*user, f"{programs}/initdb", "--no-sync", "--auth=trust", "-U", "postgres", "--locale=C.UTF-8", data]
         subprocess.run(initdb, cwd=data, stdout=subprocess.DEVNULL, check=True, timeout=120)
         settings = [f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="]
-        settings += [f"--fsync={syncs}", "--wal_level=logical", "--wal_retrieve_retry_interval=500"]
+        settings += [f"--fsync={syncs}", "--wal_level=logical", "--wal_retrieve_retry_interval=500", "--log_statement=ddl"]
         with running([*user, f"{programs}/postgres", "-D", data, *settings], log):
             try:
                 query(url([port], "postgres"), "SELECT 1")

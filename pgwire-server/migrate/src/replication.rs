@@ -21,6 +21,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a slot may stay active after its subscription is gone.
 const RELEASE_WAIT: Duration = Duration::from_secs(30);
+/// The settings that keep PostgreSQL from logging a statement's text.
+const NO_LOGGING: [(&str, &str); 5] = [
+    ("log_statement", "none"),
+    ("log_min_error_statement", "panic"),
+    ("log_min_duration_statement", "-1"),
+    ("log_min_duration_sample", "-1"),
+    ("log_transaction_sample_rate", "0"),
+];
 
 /// Publishes exactly these tables. `FOR ALL TABLES` would break updates of a table that is created later without a key.
 pub(crate) async fn publish(publisher: &mut Server, name: &str, tables: &[Table]) -> Result<()> {
@@ -48,7 +56,13 @@ pub(crate) async fn subscribe(subscriber: &mut Server, publisher: &Server, name:
     );
     let flag = publisher.endpoint.advertise_flag();
     let context = format!("the {} cannot subscribe to {address}, which {flag} can change", subscriber.side());
-    subscriber.session.execute(&statement).await.context(context)
+
+    // Meridian redacts the password. PostgreSQL would log it with the statement.
+    let logging: &[_] = if address.password().is_some() && !subscriber.is_meridian { &NO_LOGGING } else { &[] };
+    let session = &mut subscriber.session;
+    session.execute(&String::from_iter(logging.iter().map(|(name, value)| format!("SET {name} = {value};")))).await?;
+    session.execute(&statement).await.context(context)?;
+    session.execute(&String::from_iter(logging.iter().map(|(name, _)| format!("RESET {name};")))).await
 }
 
 pub(crate) async fn set_enabled(subscriber: &mut Server, name: &str, is_enabled: bool) -> Result<()> {

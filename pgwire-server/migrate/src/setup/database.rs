@@ -143,7 +143,12 @@ pub(crate) async fn settings(
     let mut definitions = Vec::new();
     if is_superuser {
         let mut session = Session::open_unchanged(&source.endpoint.address).await?;
-        for [name, value] in session.rows::<2>(SERVER_SETTINGS).await? {
+        // The database's owner chooses its search path, so names are resolved without it. The rows are read with it.
+        let query = format!(
+            "BEGIN; SET ROLE NONE; SET search_path = ''; DECLARE settings CURSOR FOR {SERVER_SETTINGS};
+            RESET search_path; FETCH ALL settings; COMMIT"
+        );
+        for [name, value] in session.rows::<2>(&query).await? {
             definitions.push(setting(&whole_database, &name, &value));
         }
     }
