@@ -162,6 +162,10 @@ def check_refusals(migration: Migration) -> None:
     query(past_the_fence, "UPDATE pgbench_accounts SET bid = 1 WHERE aid = 0")
     migration.run()
 
+    with connect(source) as db:
+        db.execute("BEGIN; UPDATE prices SET price = price")
+        migration.run("--switch-over", fails_with="a long or prepared transaction is using table")
+
 
 def check_schema_changes(migration: Migration) -> None:
     source, past_the_fence = migration.databases["source"], migration.databases["target"] + PAST_THE_FENCE

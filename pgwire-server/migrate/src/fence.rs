@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use sql_upstream::quote_identifier;
 use tokio::time::{Instant, sleep};
 
@@ -49,7 +49,13 @@ pub(crate) async fn install(server: &mut Server) -> Result<()> {
 /// Adds the tables that the fence lacks, whether it is open or closed.
 pub(crate) async fn extend(server: &mut Server) -> Result<()> {
     for table in unguarded_tables(&mut server.session).await? {
-        alter_table(&mut server.session, &table, &create_trigger(&table)).await?;
+        match alter_table(&mut server.session, &table, &create_trigger(&table)).await {
+            // Not transient, because each further attempt would hold up the table's writers again.
+            Err(error) if sqlstate(&error) == "55P03" => {
+                bail!("a long or prepared transaction is using table {}: try again after it", printable(&table))
+            }
+            result => result?,
+        }
     }
     Ok(())
 }

@@ -114,7 +114,8 @@ pub(crate) async fn relations(session: &mut Session, condition: &str) -> Result<
 
 /// The `relfilenode` of each table, as an array in text form. Rewriting or truncating a table gives it a new one.
 pub(crate) async fn files(session: &mut Session) -> Result<String> {
-    let query = format!("{WITH_RELATIONS} SELECT coalesce(array_agg(relfilenode), '{{}}') FROM relations WHERE relkind = 'r'");
+    let query =
+        format!("{WITH_RELATIONS} SELECT coalesce(array_agg(relfilenode), '{{}}') FROM relations WHERE relkind = 'r'");
     session.value(&query).await
 }
 

@@ -80,7 +80,8 @@ pub(crate) async fn while_fenced(
         tables.iter().partition(|table| rewritten.contains(&table.name));
 
     for (compared, table) in required.iter().chain(&others).enumerate() {
-        let limit = budget.filter(|_| compared >= required.len()).map(|budget| budget.saturating_sub(started.elapsed()));
+        let limit =
+            budget.filter(|_| compared >= required.len()).map(|budget| budget.saturating_sub(started.elapsed()));
         if limit.is_some_and(|limit| limit.as_millis() == 0) {
             return Ok(compared);
         }
