@@ -182,8 +182,9 @@ pub struct Session {
     /// Present once it has made a temporary object.
     temporary: Option<Box<sql_schema::TemporaryStore>>,
     temporary_slots: slots::TemporarySlots,
+    slot_moves: slots::SlotMoves,
     origin: Option<Box<origins::SessionOrigin>>,
-    /// The number of calls whose effects can be neither undone nor repeated, such as consuming a slot's changes.
+    /// The number of calls whose effects can be neither undone nor repeated, such as creating a slot.
     irreversible_calls: u64,
     /// Whether it has ever made a table that says what to do ON COMMIT.
     has_commit_actions: bool,
@@ -257,6 +258,7 @@ impl Session {
             advisory_locks: Arc::default(),
             temporary: None,
             temporary_slots: slots::TemporarySlots::default(),
+            slot_moves: slots::SlotMoves::default(),
             origin: None,
             irreversible_calls: 0,
             has_commit_actions: false,

@@ -53,6 +53,39 @@ fn another_node_gets_whole_transactions_once() {
 }
 
 #[test]
+fn a_statement_that_fails_or_is_retried_consumes_nothing() {
+    in_runtime(async {
+        let [one, two] = two_nodes().await;
+        let (mut a, mut b) = (session(&one).await, session(&two).await);
+        let create = "SELECT pg_create_logical_replication_slot('feed', 'wal2json')";
+        let tables = "CREATE TABLE t (id int PRIMARY KEY); CREATE UNLOGGED TABLE sink (id int PRIMARY KEY, n bigint)";
+        run_all(&mut a, &[tables, "INSERT INTO sink VALUES (1, 0)", create, "INSERT INTO t VALUES (1), (2)"]).await;
+
+        let count = format!("(SELECT count(*) FROM pg_logical_slot_get_changes('feed', NULL, NULL, {OPTIONS}))");
+        assert_fails(&mut a, &format!("INSERT INTO sink VALUES (1, {count})"), "23505").await;
+        assert_eq!(changes(&mut b, "peek", "NULL").await, [1, 2].map(insert));
+
+        // The row changes after the statement has read the slot, and before it writes.
+        run_all(&mut b, &["SELECT pg_advisory_lock(1)"]).await;
+        let consume = format!(
+            "DO $$ DECLARE seen bigint := (SELECT n FROM sink) + {count}; BEGIN
+             PERFORM pg_advisory_xact_lock(1); UPDATE sink SET n = seen + {count}; END $$"
+        );
+        let overtake = async {
+            let waits = "SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
+            while run(&mut b, waits).await.expect(waits).is_empty() {
+                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            }
+            run_all(&mut b, &["UPDATE sink SET n = 10", "SELECT pg_advisory_unlock(1)"]).await;
+        };
+        tokio::join!(run(&mut a, &consume), overtake).0.expect("the statement is retried");
+
+        assert_holds(&mut b, "SELECT n = 12 FROM sink").await;
+        assert!(changes(&mut b, "peek", "NULL").await.is_empty());
+    });
+}
+
+#[test]
 fn a_temporary_slot_ends_with_an_error() {
     in_runtime(async {
         let [one, two] = two_nodes().await;

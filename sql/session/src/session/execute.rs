@@ -22,7 +22,7 @@ use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::undo::AttemptMark;
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, imported_snapshot, procedure, schema_jobs, tracking};
+use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, imported_snapshot, procedure, schema_jobs, slots, tracking};
 use crate::mutation::{self, Mutant};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.
@@ -142,6 +142,7 @@ impl Session {
         }
 
         self.event_progress = None;
+        self.slot_moves.are_deferred = true;
         self.schema_jobs = (options.end_of_implicit && !self.open.has_several_statements()).then(Vec::new);
         let mut result = match explain::region_trace(&self.shared, &prepared.statement) {
             Some(trace) => trace.scope(Box::pin(self.attempt(prepared, params.into(), options))).await,
@@ -153,6 +154,10 @@ impl Session {
         }
 
         let has_succeeded = result.is_ok() && self.commit_error.is_none();
+        self.slot_moves.are_deferred = false;
+        if self.slot_moves.mark() > 0 {
+            Box::pin(slots::end_moves(self, has_succeeded)).await;
+        }
         if let Some(slot) = schema_jobs::abandoned_slot(self, &result) {
             Box::pin(slot.discard()).await;
         }

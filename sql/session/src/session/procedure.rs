@@ -115,6 +115,9 @@ pub(super) async fn end_transaction(session: &mut Session, end: TransactionEnd) 
         Box::pin(session.roll_back()).await;
         Ok(())
     };
+    if ended.is_ok() && session.slot_moves.mark() > 0 {
+        Box::pin(super::slots::end_moves(session, true)).await;
+    }
     drop(raised);
     session.open.cursors.append(&mut cursors);
     if let Err(error) = ended {

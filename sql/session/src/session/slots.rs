@@ -1,11 +1,16 @@
 //! The SQL functions on replication slots, and `pg_replication_slots`.
 //!
-//! As in PostgreSQL, a rollback does not undo them. A statement that has changed a slot is therefore never retried.
+//! As in PostgreSQL, a rollback does not undo them. A statement that has created or dropped a slot is therefore never
+//! retried. A slot [moves] only when the statement succeeds.
 
 mod changes;
 mod claims;
+mod moves;
 
 pub(super) use claims::{TemporarySlots, release_slot};
+pub(super) use moves::{SlotMoves, end_moves};
+
+use std::sync::Arc;
 
 use sql_catalog::pg_catalog::row_builder::{Rows, optional, text};
 use sql_catalog::pg_catalog::{SessionFunction, SlotFunction, SystemTable};
@@ -44,20 +49,21 @@ pub(super) async fn call(
     let lsn = match function {
         SlotFunction::Create => create(session, name, &args[1..]).await?,
         SlotFunction::Advance => {
-            let claim = session.claim_slot(name).await?;
-            let advanced = advance(session, &claim, Lsn(lsn_argument(&args[1]))).await;
+            let (claim, position) = moves::claim(session, name).await?;
+            let advanced = advance(session, &claim, position, Lsn(lsn_argument(&args[1]))).await;
             release_slot(claim).await;
             advanced?
         }
         SlotFunction::Drop => {
-            session.drop_slot(name, false).await?;
             session.irreversible_calls += 1;
+            session.slot_moves.forget(name).await;
+            session.drop_slot(name, false).await?;
             return rows.push(vec![text("")]);
         }
         _ => {
             let request = changes::Request::new(function, fields, &args[1..])?;
-            let claim = session.claim_slot(name).await?;
-            let read = request.read(session, &claim, rows).await;
+            let (claim, position) = moves::claim(session, name).await?;
+            let read = request.read(session, &claim, position, rows).await;
             release_slot(claim).await;
             return read;
         }
@@ -86,19 +92,17 @@ async fn create(session: &mut Session, name: &str, args: &[Datum]) -> Result<Lsn
     Ok(start)
 }
 
-async fn advance(session: &mut Session, claim: &Claim, target: Lsn) -> Result<Lsn, SqlError> {
+async fn advance(session: &mut Session, claim: &Arc<Claim>, confirmed: Lsn, target: Lsn) -> Result<Lsn, SqlError> {
     if target.0 == 0 {
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, "invalid target WAL LSN"));
     }
-    let confirmed = claim.slot().confirmed;
     if target < confirmed {
         let message = format!("cannot advance replication slot to {target}, minimum is {confirmed}");
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
 
     let target = target.min(session.shared.slots.current_lsn().await?).max(confirmed);
-    session.irreversible_calls += 1;
-    claim.confirm(target).await?;
+    moves::move_to(session, claim, target).await?;
     Ok(target)
 }
 

@@ -52,6 +52,7 @@ pub(super) struct AttemptMark {
     random: SeededRandom,
     prepared: PreparedNames,
     large_objects: Descriptors,
+    slot_moves: usize,
     irreversible_calls: u64,
 }
 
@@ -128,6 +129,7 @@ impl AttemptMark {
             random: session.activity.seeded_random.clone(),
             prepared: session.prepared.clone(),
             large_objects: session.open.large_objects.clone(),
+            slot_moves: session.slot_moves.mark(),
             irreversible_calls: session.irreversible_calls,
         }
     }
@@ -148,7 +150,7 @@ impl AttemptMark {
     /// Makes the session forget an attempt. Table locks stay, since the next attempt needs them too.
     ///
     /// Returns `false` and changes nothing if the attempt must not be repeated, because it has moved an older cursor,
-    /// changed a replication slot or released an advisory lock.
+    /// created or dropped a replication slot, or released an advisory lock.
     #[must_use]
     pub async fn undo(&self, session: &mut Session) -> bool {
         if session.has_used_cursors(self.session.cursors)
@@ -158,6 +160,7 @@ impl AttemptMark {
             return false;
         }
         self.session.restore(session).await;
+        Box::pin(session.slot_moves.undo(self.slot_moves)).await;
 
         session.notices.truncate(self.notices);
         session.activity.state.lock().warnings.truncate(self.warnings);

@@ -10,6 +10,7 @@ use sql_execute::KeptRows;
 use sql_slots::{Claim, Event};
 use sql_types::{Datum, Field, Special};
 
+use super::moves;
 use crate::session::Session;
 
 /// One call.
@@ -52,8 +53,8 @@ impl Request {
         Ok(Request { function, fields, limit, rows_max, options })
     }
 
-    /// Adds the changes to `rows`. The slot moves only after all of them have been decoded.
-    pub async fn read(&self, session: &mut Session, claim: &Claim, rows: &mut KeptRows) -> Result<(), SqlError> {
+    /// Adds the changes from `start` on to `rows`. The slot moves only after all of them have been decoded.
+    pub async fn read(&self, session: &mut Session, claim: &Arc<Claim>, start: Lsn, rows: &mut KeptRows) -> Result<(), SqlError> {
         let slot = claim.slot();
         let limit = self.limit.min(session.shared.slots.current_lsn().await?);
 
@@ -73,8 +74,8 @@ impl Request {
             return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
         }
 
-        let mut reader = claim.read(slot.confirmed);
-        let mut consumed = slot.confirmed;
+        let mut reader = claim.read(start);
+        let mut consumed = start;
         let mut outputs = Vec::new();
         let mut is_full = self.rows_max == 0;
         while !is_full {
@@ -99,10 +100,9 @@ impl Request {
 
         let consumed = if is_full { consumed } else { consumed.max(limit) };
         if matches!(self.function, SlotFunction::GetChanges | SlotFunction::GetBinaryChanges)
-            && consumed > slot.confirmed
+            && consumed > start
         {
-            session.irreversible_calls += 1;
-            claim.confirm(consumed).await?;
+            moves::move_to(session, claim, consumed).await?;
         }
         Ok(())
     }
