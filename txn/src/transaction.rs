@@ -173,7 +173,7 @@ struct State {
     /// See [`Transaction::set_companion`].
     companion: Option<Box<TxnMeta>>,
     /// See [`Transaction::fence_by`].
-    fence: Option<Arc<Transaction>>,
+    fences: Vec<Arc<Transaction>>,
     /// The newest heartbeat that its record is known to have.
     heard: Timestamp,
     /// What it took from a cache.
@@ -465,7 +465,7 @@ impl State {
             recheck_reader: Weak::new(),
             row_keys: None,
             companion: None,
-            fence: None,
+            fences: Vec::new(),
             heard: Timestamp::MIN,
             leased: None,
             reading_on: 0,

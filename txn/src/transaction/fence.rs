@@ -22,20 +22,22 @@ use crate::mutation::{self, Mutant};
 use crate::{Conflict, Error};
 
 impl Transaction {
-    /// Makes the commit fail with [`Error::Retry`] if `holder` has lost its replicated locks by then.
+    /// Makes the commit fail with [`Error::Retry`] if `holder` has lost its replicated locks by then. There can be several.
     pub fn fence_by(&self, holder: Arc<Transaction>) {
         if !mutation::is(Mutant::CommitNotFenced) {
-            self.state.lock().fence = Some(holder);
+            self.state.lock().fences.push(holder);
         }
     }
 
-    /// Confirms the fence, if there is one, and returns the highest timestamp at which to commit.
+    /// Confirms the fences, if there are any, and returns the highest timestamp at which to commit.
     ///
     /// That is the snapshot, not the end of the holder's time: the holder may release its locks while the commit is in flight.
     pub(super) async fn fence_deadline(&self) -> Result<Option<Timestamp>, Error> {
-        let Some(holder) = self.state.lock().fence.clone() else { return Ok(None) };
-        Box::pin(self.confirm_alive(&holder)).await?;
-        Ok(Some(self.read_timestamp()))
+        let holders = self.state.lock().fences.clone();
+        for holder in &holders {
+            Box::pin(self.confirm_alive(holder)).await?;
+        }
+        Ok((!holders.is_empty()).then(|| self.read_timestamp()))
     }
 
     /// For a commit without writes: confirms the fence and the transaction's own replicated locks.
@@ -48,8 +50,10 @@ impl Transaction {
 
     /// Panics if a fenced commit landed where its holder was not known to be alive.
     pub(super) fn assert_fenced(&self, committed: Timestamp) {
-        let Some(holder) = self.state.lock().fence.clone() else { return };
-        assert!(committed <= holder.alive_until(), "locks_hold: a commit at {committed} is beyond its fence");
+        let holders = self.state.lock().fences.clone();
+        for holder in holders {
+            assert!(committed <= holder.alive_until(), "locks_hold: a commit at {committed} is beyond its fence");
+        }
     }
 
     /// Fails this transaction unless `holder` is alive now. Sends nothing while the holder's heartbeats are on time.

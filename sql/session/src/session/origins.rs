@@ -167,6 +167,8 @@ pub(super) async fn before_commit(session: &mut Session) -> Result<(), SqlError>
     }
 
     let (transaction, id, lsn) = (handle.transaction.clone(), origin.lock.id, origin.lsn);
+    // A delayed commit must not land after the origin's next session has read the progress.
+    transaction.fence_by(origin.lock.holder.clone());
     session.shared.resources.recorder.set_origin(&transaction, Origin { name: origin.name.clone(), lsn });
     if lsn > 0 {
         transaction.statement();
