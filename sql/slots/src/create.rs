@@ -121,6 +121,7 @@ async fn start_recording(slots: &Slots, locks: &mut JobLocks, new: &NewSlot, cla
         holder: Some(claim.lease.holder),
         held_until: now.plus(lease::DURATION),
         created_ns,
+        ..Stored::default()
     };
     slot.put(&transaction).await?;
     locks.commit(step).await?;

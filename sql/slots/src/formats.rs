@@ -35,7 +35,7 @@ fn log() {
         Holder { node: 1, pid: 1, since: TIME }
         Stored {
             name: text(), database: 1, plugin: text(), is_temporary: true, confirmed: 1, is_lost: true,
-            holder: Some(Holder::default()), held_until: TIME, created_ns: 1,
+            holder: Some(Holder::default()), held_until: TIME, created_ns: 1, read_transactions: 1, read_bytes: 1,
         }
     }
 }

@@ -46,7 +46,14 @@ impl Lease {
         if slot.is_lost {
             known.failure.get_or_insert_with(|| slot::lost(&self.name));
         }
-        known.slot = Stored { confirmed: slot.confirmed.max(known.slot.confirmed), ..slot };
+        known.slot = Stored { confirmed: slot.confirmed.max(known.slot.confirmed), ..slot }.with_counts_of(&known.slot);
+    }
+
+    /// Counts a transaction that has been read. The next write under this lease stores the counts.
+    pub fn count_read(&self, bytes: u64) {
+        let slot = &mut self.known.lock().slot;
+        slot.read_transactions += 1;
+        slot.read_bytes += bytes;
     }
 
     /// Fails if the claim is known to have ended, or the slot to be lost.
@@ -62,6 +69,7 @@ impl Lease {
             let is_own = |slot: &Stored| slot.holder == Some(self.holder) || mutation::is(Mutant::StaleReaderConfirms);
             let Some(mut slot) = found.filter(is_own) else { return Ok(None) };
 
+            slot = slot.with_counts_of(&self.known.lock().slot);
             change(&mut slot);
             slot.held_until = self.database.now()?.plus(DURATION);
             slot.put(&transaction).await?;
@@ -98,7 +106,10 @@ impl Lease {
             let found = Stored::lock(&transaction, &self.name).await?;
             match found.filter(|slot| slot.holder == Some(self.holder)) {
                 Some(slot) if removes || slot.is_temporary => Ok(transaction.delete(keys::slot(&self.name)).await?),
-                Some(slot) => Stored { holder: None, ..slot }.put(&transaction).await,
+                Some(slot) => {
+                    let released = Stored { holder: None, ..slot }.with_counts_of(&self.known.lock().slot);
+                    released.put(&transaction).await
+                }
                 None => Ok(()),
             }
         })

@@ -113,6 +113,7 @@ impl Reader {
                     let commit = open.commit;
                     self.open = None;
                     self.pass(commit.commit_lsn);
+                    self.lease.count_read(commit.end_lsn.0 - commit.begin_lsn.0);
                     return Ok(Some(Event::Commit(commit)));
                 }
             }

@@ -25,6 +25,10 @@ pub struct Slot {
     pub is_lost: bool,
     /// The session that uses it.
     pub holder: Option<Holder>,
+    /// How many transactions have been read from it, including repeated reads.
+    pub read_transactions: u64,
+    /// Their size in the log.
+    pub read_bytes: u64,
 }
 
 /// The session that has claimed a slot.
@@ -64,6 +68,10 @@ pub(crate) struct Stored {
     /// See [`sql_catalog::Capture::created_ns`].
     #[prost(uint64, tag = "9")]
     pub created_ns: u64,
+    #[prost(uint64, tag = "10")]
+    pub read_transactions: u64,
+    #[prost(uint64, tag = "11")]
+    pub read_bytes: u64,
 }
 
 impl Stored {
@@ -76,6 +84,12 @@ impl Stored {
 
     pub async fn put(&self, transaction: &Transaction) -> Result<(), SqlError> {
         keys::put(transaction, keys::slot(&self.name), self).await
+    }
+
+    /// Takes over the counts of a copy that has counted more reads.
+    pub fn with_counts_of(self, other: &Stored) -> Stored {
+        let read_transactions = self.read_transactions.max(other.read_transactions);
+        Stored { read_transactions, read_bytes: self.read_bytes.max(other.read_bytes), ..self }
     }
 
     pub fn holder_at(&self, now: Timestamp) -> Option<Holder> {
@@ -95,6 +109,8 @@ impl Stored {
             confirmed: Lsn(self.confirmed),
             is_lost: self.is_lost,
             holder: self.holder_at(now),
+            read_transactions: self.read_transactions,
+            read_bytes: self.read_bytes,
         }
     }
 }

@@ -45,6 +45,8 @@ fn another_node_gets_whole_transactions_once() {
         assert_eq!(changes(&mut b, "peek", "NULL").await, [1, 2, 3].map(insert));
         assert_eq!(changes(&mut b, "get", "1").await, [1, 2].map(insert));
         assert_eq!(changes(&mut a, "get", "NULL").await, [3].map(insert));
+        let counted = "SELECT total_txns = 4 AND total_bytes > 0 AND spill_txns = 0 FROM pg_stat_replication_slots";
+        assert_holds(&mut b, counted).await;
 
         run_all(&mut a, &["DELETE FROM t", "SELECT pg_replication_slot_advance('feed', pg_current_wal_lsn())"]).await;
         assert!(changes(&mut b, "peek", "NULL").await.is_empty());

@@ -53,6 +53,7 @@ pub(super) async fn system_rows(session: &mut Session, table: &SystemTable) -> R
 
     let built = match table.name {
         "pg_replication_slots" => slots::pg_replication_slots(session, table).await?,
+        "pg_stat_replication_slots" => slots::pg_stat_replication_slots(session, table).await?,
         _ => origins::rows(session, table).await?,
     };
     built.into_iter().try_for_each(|row| rows.push(row))?;

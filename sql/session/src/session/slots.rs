@@ -1,4 +1,4 @@
-//! The SQL functions on replication slots, and `pg_replication_slots`.
+//! The SQL functions on replication slots, and their system views.
 //!
 //! As in PostgreSQL, a rollback does not undo them. A statement that has created or dropped a slot is therefore never
 //! retried. A slot [moves] only when the statement succeeds.
@@ -162,6 +162,21 @@ pub(super) async fn pg_replication_slots(session: &mut Session, table: &SystemTa
             optional(slot.is_lost.then_some("wal_removed")),
             Datum::Bool(!slot.is_temporary),
         ]);
+    }
+    Ok(rows.finish())
+}
+
+/// The rows of `pg_stat_replication_slots`. Decoding never spills to disk, and never streams an open transaction.
+pub(super) async fn pg_stat_replication_slots(session: &mut Session, table: &SystemTable) -> Result<Vec<Row>, SqlError> {
+    let slots = session.shared.slots.list().await?.slots;
+    let unused = ["spill_txns", "spill_count", "spill_bytes", "stream_txns", "stream_count", "stream_bytes"];
+    let mut rows = Rows::new(table, ["slot_name", "total_txns", "total_bytes"])
+        .with_fixed(table, unused.map(|column| (column, Datum::Int8(0))));
+
+    let catalog = session.shared.manager.current();
+    for slot in slots.iter().filter(|slot| catalog.database_by_id(slot.database).is_some()) {
+        let count = |count: u64| Datum::Int8(count.cast_signed());
+        rows.push([text(&slot.name), count(slot.read_transactions), count(slot.read_bytes)]);
     }
     Ok(rows.finish())
 }
