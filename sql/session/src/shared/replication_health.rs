@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sql_catalog::{LOGICAL_REPLICATION, SubscriptionDescriptor};
+use sql_context::names::quote_identifier;
 use sql_error::SqlError;
 use sql_jobs::JobStatus;
 use sql_subscribe_state::Phase;
@@ -24,7 +25,7 @@ pub struct ReplicationHealth {
     pub sequencer_lag: Duration,
     /// The log has stalled, and a prepared transaction or a paused sequencer may be the cause.
     pub is_sequencer_blocked: bool,
-    /// The enabled subscriptions, named `database.name`.
+    /// The enabled subscriptions, named `database.name` with quotes where needed.
     pub subscriptions: Vec<StreamHealth>,
     /// The unfinished changefeeds, named by their job IDs.
     pub changefeeds: Vec<StreamHealth>,
@@ -99,7 +100,7 @@ async fn subscriptions(shared: &Shared, now: Timestamp) -> Result<Vec<StreamHeal
     for database in catalog.databases() {
         for subscription in catalog.all::<SubscriptionDescriptor>(database.id) {
             ids.push(subscription.id);
-            names.push(format!("{}.{}", database.name, subscription.name));
+            names.push(format!("{}.{}", quote_identifier(&database.name), quote_identifier(&subscription.name)));
         }
     }
 
