@@ -37,6 +37,7 @@ export function loadProblems(cluster) {
     missingBackups(cluster.local?.report?.gauges ?? {}),
     oldProofs(rows("Proven backups", pollQuery("backup-proofs", 20))),
     lostSlots(rows("Replication slots", pollQuery("slots", 20))),
+    blockedSequencer(pollQuery("slots", 20).data?.warnings ?? []),
     failingSubscriptions(rows("Subscriptions", pollQuery("subscriptions", 20))),
     failingChangefeeds(rows("Changefeeds", pollQuery("changefeeds", 20))),
   ].filter(Boolean);
@@ -160,10 +161,21 @@ function lostSlots(slots) {
 
   return lost.length > 0 && {
     alert: "SlotLost",
-    tone: "warn",
+    tone: "bad",
     title: `${format.count(lost.length, "replication slot")} lost changes`,
     details: [format.list(lost.map((slot) => slot.slot_name))],
     action: "Drop each slot with `pg_drop_replication_slot`. Its consumer needs a new slot and a new copy of the tables.",
+  };
+}
+
+/** `pg_replication_slots` warns while the change log is blocked. */
+function blockedSequencer(warnings) {
+  return warnings.length > 0 && {
+    alert: "SequencerBlocked",
+    tone: "bad",
+    title: "Replication slots and changefeeds receive no changes",
+    details: warnings,
+    action: "Commit or roll back the prepared transaction, or resume the change log's job.",
   };
 }
 
@@ -172,7 +184,7 @@ function failingSubscriptions(subscriptions) {
 
   return failing.length > 0 && {
     alert: "SubscriptionFailing",
-    tone: "warn",
+    tone: "bad",
     title: `${format.count(failing.length, "subscription")} cannot apply changes`,
     details: failing.slice(0, 3).map(({ subname, error, error_code: code }) => `${subname}: ${error ?? code}`),
     action: "Correct the cause shown on the Replication page. The publisher retains its changes meanwhile.",
