@@ -34,6 +34,7 @@ pub async fn run(arguments: &PrivilegesArguments) -> Result<()> {
     };
     let status = on_own_cluster("privileges", start, async |cluster| {
         let postgres = start_postgres(cluster, "postgresql").await?;
+        postgres.enable_logical_decoding()?;
         command.arg(format!("--postgres={}", postgres.port()));
         command.arg(format!("--meridian={}", cluster.node(0).ports().sql));
         command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).status().await.with_context(drivers::cannot_run)

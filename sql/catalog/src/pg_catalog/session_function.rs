@@ -220,6 +220,12 @@ impl LargeObjectFunction {
 impl SystemTable {
     /// Whether the session provides its rows.
     pub fn is_served_by_session(&self) -> bool {
-        matches!(self.name, "pg_replication_slots" | "pg_stat_replication_slots" | "pg_replication_origin" | "pg_replication_origin_status")
+        matches!(
+            self.name,
+            "pg_replication_slots"
+                | "pg_stat_replication_slots"
+                | "pg_replication_origin"
+                | "pg_replication_origin_status"
+        )
     }
 }

@@ -22,7 +22,9 @@ use super::row_limit::RowLimit;
 use super::transaction::{Handle, Open};
 use super::undo::AttemptMark;
 use super::utility::explain;
-use super::{ExecuteOptions, Outcome, Prepared, RowsTag, Session, imported_snapshot, procedure, schema_jobs, slots, tracking};
+use super::{
+    ExecuteOptions, Outcome, Prepared, RowsTag, Session, imported_snapshot, procedure, schema_jobs, slots, tracking,
+};
 use crate::mutation::{self, Mutant};
 
 /// How often a statement, or an implicit transaction, is tried before its client hears of a conflict.

@@ -167,7 +167,10 @@ pub(super) async fn pg_replication_slots(session: &mut Session, table: &SystemTa
 }
 
 /// The rows of `pg_stat_replication_slots`. Decoding never spills to disk, and never streams an open transaction.
-pub(super) async fn pg_stat_replication_slots(session: &mut Session, table: &SystemTable) -> Result<Vec<Row>, SqlError> {
+pub(super) async fn pg_stat_replication_slots(
+    session: &mut Session,
+    table: &SystemTable,
+) -> Result<Vec<Row>, SqlError> {
     let slots = session.shared.slots.list().await?.slots;
     let unused = ["spill_txns", "spill_count", "spill_bytes", "stream_txns", "stream_count", "stream_bytes"];
     let mut rows = Rows::new(table, ["slot_name", "total_txns", "total_bytes"])

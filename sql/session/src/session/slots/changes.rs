@@ -54,7 +54,13 @@ impl Request {
     }
 
     /// Adds the changes from `start` on to `rows`. The slot moves only after all of them have been decoded.
-    pub async fn read(&self, session: &mut Session, claim: &Arc<Claim>, start: Lsn, rows: &mut KeptRows) -> Result<(), SqlError> {
+    pub async fn read(
+        &self,
+        session: &mut Session,
+        claim: &Arc<Claim>,
+        start: Lsn,
+        rows: &mut KeptRows,
+    ) -> Result<(), SqlError> {
         let slot = claim.slot();
         let limit = self.limit.min(session.shared.slots.current_lsn().await?);
 
@@ -99,9 +105,7 @@ impl Request {
         }
 
         let consumed = if is_full { consumed } else { consumed.max(limit) };
-        if matches!(self.function, SlotFunction::GetChanges | SlotFunction::GetBinaryChanges)
-            && consumed > start
-        {
+        if matches!(self.function, SlotFunction::GetChanges | SlotFunction::GetBinaryChanges) && consumed > start {
             moves::move_to(session, claim, consumed).await?;
         }
         Ok(())
