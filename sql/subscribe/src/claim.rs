@@ -76,6 +76,11 @@ impl Claim {
         sql_jobs::transact(&self.database, |transaction| async move { self.write(&transaction, record).await }).await
     }
 
+    /// The subscription's slot on the publisher.
+    pub fn slot_name(&self) -> Result<&str, SqlError> {
+        self.subscription.slot_name.as_deref().ok_or_else(|| SqlError::internal("the subscription has no slot"))
+    }
+
     /// Microseconds since the Unix epoch.
     pub fn now_micros(&self) -> Result<i64, SqlError> {
         Ok((self.database.now()?.wall_ns / 1_000).cast_signed())

@@ -61,11 +61,11 @@ impl Drop for Worker {
 /// Copies tables. After an error, the other workers still finish theirs.
 pub(crate) async fn copy_tables(
     claim: &Arc<Claim>,
+    mut connection: Connection,
     catalog: &Catalog,
     tables: Vec<Arc<Table>>,
 ) -> Result<(), SqlError> {
     let subscription = &claim.subscription;
-    let mut connection = claim.host.connect(subscription).await?;
     connection.query(BEGIN).await?;
 
     // Slots are named per cluster, and other subscribers may have the same OID.

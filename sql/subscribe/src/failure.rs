@@ -26,11 +26,13 @@ pub(crate) struct Trouble {
     pub command: Option<Command>,
     /// It happened during the first copy.
     pub is_of_copy: bool,
+    /// A later attempt could succeed by losing changes, so the subscription is disabled.
+    pub forbids_retry: bool,
 }
 
 impl From<SqlError> for Trouble {
     fn from(error: SqlError) -> Self {
-        Trouble { error, changes: None, command: None, is_of_copy: false }
+        Trouble { error, changes: None, command: None, is_of_copy: false, forbids_retry: false }
     }
 }
 
@@ -43,7 +45,7 @@ impl From<SqlError> for Halt {
 impl Trouble {
     /// Stores and counts it.
     pub fn report(&self, subscription: &str, micros: i64, progress: &mut Progress) {
-        let Trouble { error, changes, command, is_of_copy } = self;
+        let Trouble { error, changes, command, is_of_copy, .. } = self;
         let lsn = changes.as_ref().map(|changes| changes.start().commit_lsn);
         let skip = lsn.map(|lsn| {
             let (name, lsn) = (sql_context::names::quote_identifier(subscription), format_lsn(lsn));

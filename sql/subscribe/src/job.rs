@@ -20,6 +20,7 @@ use crate::claim::{Claim, Record};
 use crate::copy::copy_tables;
 use crate::failure::{Halt, Trouble, is_transient};
 use crate::host::{Host, Purpose, Statement};
+use crate::slot;
 use crate::stream::follow;
 
 /// The pause after an outage doubles between these bounds. The longer is PostgreSQL's `wal_retrieve_retry_interval`.
@@ -48,7 +49,7 @@ impl JobKind for Subscriber {
         loop {
             let catalog = self.host.catalog().await?;
             let Some(subscription) = catalog.get::<SubscriptionDescriptor>(id).cloned() else {
-                // DROP DATABASE or DROP OWNED has removed it.
+                // It was removed together with its database.
                 let remove =
                     |transaction: Arc<Transaction>| async move { sql_subscribe_state::remove(&transaction, id).await };
                 return transact(&self.database, remove).await;
@@ -74,7 +75,7 @@ impl JobKind for Subscriber {
                 took if took > PAUSE_MAX => PAUSE_MIN,
                 _ => (2 * pause).min(PAUSE_MAX),
             };
-            if claim.subscription.options.disables_on_error && !is_transient(&trouble.error) {
+            if trouble.forbids_retry || (claim.subscription.options.disables_on_error && !is_transient(&trouble.error)) {
                 return disable(&*self.host, &claim.subscription).await;
             }
             sleep(pause).await;
@@ -110,7 +111,8 @@ async fn attempt(
     }
     if !present.is_empty() {
         let tables = present.iter().filter_map(|id| catalog.table(*id).cloned()).collect();
-        let copied = copy_tables(claim, &catalog, tables).await;
+        let connection = slot::connect(claim, &stored).await?;
+        let copied = copy_tables(claim, connection, &catalog, tables).await;
         copied.map_err(|error| Halt::Failed(Box::new(Trouble { is_of_copy: true, ..error.into() })))?;
         stored = claim.read().await?;
     }
@@ -137,7 +139,7 @@ async fn report(claim: &Claim, trouble: &Trouble) -> Result<(), SqlError> {
     claim.record(&Record { phase: &phase, tables: &BTreeMap::new(), progress: &progress }).await?;
 
     let lsn = trouble.changes.as_ref().map(|changes| sql_upstream::format_lsn(changes.start().commit_lsn));
-    tracing::warn!(subscription, lsn, %error, "a subscription failed, and will try again");
+    tracing::warn!(subscription, lsn, %error, "a subscription failed");
     Ok(())
 }
 

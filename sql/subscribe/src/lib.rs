@@ -28,6 +28,7 @@ mod host;
 mod job;
 pub mod mutation;
 mod published;
+mod slot;
 mod statement;
 mod stream;
 mod target;

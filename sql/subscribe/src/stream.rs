@@ -26,6 +26,7 @@ use crate::claim::{Claim, Record, Stored};
 use crate::failure::{Halt, Trouble, is_transient};
 use crate::host::{Purpose, Statement};
 use crate::mutation::{self, Mutant};
+use crate::slot;
 use crate::writer::Writer;
 
 /// The limits of the buffer.
@@ -53,9 +54,10 @@ pub(crate) async fn follow(
     suspects: Option<RangeInclusive<Position>>,
 ) -> Result<Infallible, Halt> {
     let subscription = &claim.subscription;
+    let connection = slot::connect(claim, &stored).await?;
     let applied = Boundary { lsn: stored.progress.applied_lsn, micros: stored.progress.applied_micros };
     let options = StreamOptions {
-        slot: subscription.slot_name.as_deref().ok_or_else(|| SqlError::internal("the subscription has no slot"))?,
+        slot: claim.slot_name()?,
         start: applied.lsn,
         publications: &subscription.publications,
         omits_replicated: subscription.options.omits_replicated,
@@ -63,7 +65,7 @@ pub(crate) async fn follow(
     };
     let mut follower = Follower {
         claim,
-        stream: claim.host.connect(subscription).await?.start_replication(options).await?,
+        stream: connection.start_replication(options).await?,
         writer: Writer::new(claim.host.open(subscription, Purpose::Apply)?, subscription, stored.tables),
         skip_lsn: stored.control.skip_lsn,
         suspects,
@@ -340,10 +342,5 @@ fn blame(error: SqlError, changes: RangeInclusive<Position>, change: Option<&Cha
         format!("{what}, in the publisher's transaction finished at {}", format_lsn(changes.start().commit_lsn));
     let command =
         change.and_then(|change| if let Action::Row(_, row) = &change.action { Some(row.command) } else { None });
-    Halt::Failed(Box::new(Trouble {
-        error: error.context(context),
-        changes: Some(changes),
-        command,
-        is_of_copy: false,
-    }))
+    Halt::Failed(Box::new(Trouble { changes: Some(changes), command, ..error.context(context).into() }))
 }
