@@ -148,6 +148,11 @@ impl Copies {
 
         let (mut piece, mut reported) = (BytesMut::new(), Instant::now());
         while let Some(data) = rows.next().await? {
+            // Unlike PostgreSQL, COPY FROM would skip this character as a byte order mark.
+            if state.bytes_copied == 0 && data.starts_with("\u{feff}".as_bytes()) {
+                piece.extend_from_slice(b"\\");
+            }
+
             // The text format escapes the newlines of values.
             state.rows_copied += data.iter().filter(|byte| **byte == b'\n').count() as u64;
             state.bytes_copied += data.len() as u64;
