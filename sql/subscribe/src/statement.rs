@@ -115,7 +115,9 @@ impl<'a> Builder<'a> {
                 if target.is_indexed[position] && before[position] != Value::Null {
                     tests.push(format!("t.{name} = {value}"));
                 }
-                tests.push(format!("(t.{name}::text COLLATE \"C\" IS NOT DISTINCT FROM {value}::text)"));
+                // Unlike a cast to text, which users can redefine, `format` always gives the type's own output.
+                let literal = |value: &str| format!("pg_catalog.format('%L', {value})");
+                tests.push(format!("{} COLLATE \"C\" = {}", literal(&format!("t.{name}")), literal(&value)));
             }
         }
         if tests.is_empty() {
@@ -133,22 +135,23 @@ impl<'a> Builder<'a> {
         let column = &self.target.columns[position];
         // There are no arrays of arrays, and `unnest` would take a composite value apart.
         let array = column.ty.array().filter(|_| column.ty.element().is_none() && column.ty.user_oid().is_none());
+        let is_typed = array.is_some() || self.target.has_user_cast[position];
 
         let mut values = Vec::with_capacity(self.changes.len());
         for change in self.changes {
-            let value = self.value(column, &tuple(change)[position], array.is_some());
+            let value = self.value(column, &tuple(change)[position], is_typed);
             values.push(value.map_err(|error| error.context(format!("column \"{}\"", column.name)))?);
         }
 
-        let (ty, array_type) = array.map_or((PgType::Text, PgType::TextArray), |array| (column.ty, array));
+        let ty = if is_typed { column.ty } else { PgType::Text };
         let reference = if self.has_arrays {
-            self.params.push((array_type, Datum::array(ty, values)));
+            self.params.push((array.unwrap_or(PgType::TextArray), Datum::array(ty, values)));
             format!("v.c{}", self.params.len())
         } else {
             self.params.push((ty, values.swap_remove(0)));
             format!("${}", self.params.len())
         };
-        if array.is_some() {
+        if is_typed {
             return Ok(reference);
         }
 

@@ -8,6 +8,7 @@ use sql_catalog::{
     Catalog, ColumnDescriptor, Firing, IndexDescriptor, IndexMethod, RelationRef, SubscriptionDescriptor, Table,
 };
 use sql_error::{SqlError, code};
+use sql_types::PgType;
 use sql_upstream::pgoutput::Relation;
 use sql_upstream::quote_identifier;
 
@@ -32,7 +33,10 @@ pub(crate) struct Target {
     pub rules: Rules,
     /// Whether each column is in a B-tree index, so that its type has an equality that a search can use.
     pub is_indexed: Vec<bool>,
-    /// Routines or another subscribed table may depend on the order of its changes among those of other tables.
+    /// Whether each column's type has a user's cast from text, which must not be applied to published values.
+    pub has_user_cast: Vec<bool>,
+    /// Each change is a statement. Routines or another subscribed table may depend on its order among the changes of other
+    /// tables, or its values cannot be passed as text.
     pub is_sequential: bool,
     /// A trigger may suppress its changes.
     pub has_before_trigger: bool,
@@ -114,6 +118,7 @@ impl LocalTable {
 impl Target {
     pub fn new(
         catalog: &Catalog,
+        database: u32,
         local: LocalTable,
         relation: Arc<Relation>,
         is_subscribed: impl Fn(u32) -> bool,
@@ -142,14 +147,19 @@ impl Target {
         };
         let triggers = || tables.iter().flat_map(|table| &table.triggers).filter(|trigger| fires(trigger.firing));
         let deferrable = indexes().filter(|(_, index)| !index.deferrability.is_immediate());
+        let user_cast = |column: &ColumnDescriptor| catalog.user_cast(database, PgType::Text, column.ty);
+        let has_user_cast =
+            Vec::from_iter(columns.iter().map(|column| user_cast(column).is_some_and(|cast| cast.function.is_some())));
         Ok(Target {
             is_indexed: columns.iter().map(is_indexed).collect(),
             is_sequential: triggers().any(|trigger| trigger.is_for_each_row)
+                || has_user_cast.contains(&true)
                 || tables.iter().any(|table| table.names_routines)
                 || catalog.partition_ancestors(&local.table).iter().any(|ancestor| is_subscribed(ancestor.id)),
             has_before_trigger: triggers().any(|trigger| trigger.is_for_each_row && trigger.is_before),
             deferrable: deferrable.map(|(table, index)| qualified(catalog, table.schema_id, &index.name)).collect(),
             rules: Rules { key, guarded: Vec::from_iter(guarded), keeps_order: has_other_keys, may_merge: true },
+            has_user_cast,
             local,
             relation,
             columns,

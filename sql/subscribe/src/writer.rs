@@ -73,7 +73,8 @@ impl<'a> Writer<'a> {
 
         let Some(local) = self.local_table(relation, commit_lsn)? else { return Ok(None) };
         let is_subscribed = |table| self.tables.contains_key(&table);
-        let target = Arc::new(Target::new(&self.catalog, local, relation.clone(), is_subscribed)?);
+        let database = self.subscription.database_id;
+        let target = Arc::new(Target::new(&self.catalog, database, local, relation.clone(), is_subscribed)?);
         self.targets.insert(relation.id, target.clone());
         Ok(Some(target))
     }
