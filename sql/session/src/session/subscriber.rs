@@ -18,7 +18,14 @@ use super::settings::Entered;
 use super::{ExecuteOptions, Outcome, Prepared, Session};
 use crate::shared::Shared;
 
-const SETTINGS: [(&str, &str); 6] = [
+/// The settings that are taken from the owner and the database, besides those with a dot. Input, defaults and triggers depend
+/// on them. Others, such as `client_encoding` or `default_transaction_read_only`, would break the job.
+const INHERITED_SETTINGS: [&str; 5] =
+    ["TimeZone", "timezone_abbreviations", "DateStyle", "default_text_search_config", "postgresql_version"];
+
+const SETTINGS: [(&str, &str); 7] = [
+    // This keeps the inherited order of fields.
+    ("DateStyle", "ISO"),
     ("search_path", ""),
     ("session_replication_role", "replica"),
     ("default_transaction_isolation", "read committed"),
@@ -78,6 +85,12 @@ impl Host for Node {
         let database = catalog.database_by_id(subscription.database_id).ok_or_else(dropped)?;
 
         let mut session = Session::new(shared.clone(), catalog.user_of(subscription.owner)?, database)?;
+        for (name, value) in catalog.login_settings(subscription.owner, database.id) {
+            if name.contains('.') || INHERITED_SETTINGS.iter().any(|own| own.eq_ignore_ascii_case(name)) {
+                // As at a login, a value that has become invalid is no error.
+                let _ = session.settings.set(name, Some(value.as_str()), false, &mut Vec::new());
+            }
+        }
         for (name, value) in SETTINGS {
             session.settings.set(name, Some(value), false, &mut Vec::new())?;
         }
