@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_methods::async_methods;
-use sql_catalog::{Catalog, SubscriptionDescriptor};
+use sql_catalog::{Catalog, SUPERUSER_OID, SubscriptionDescriptor};
 use sql_error::SqlError;
 use sql_jobs::{Job, JobKind, Jobs, transact};
 use sql_subscribe_state::{JOB_KIND, Progress, TablePhase, TableState, read_control};
@@ -146,6 +146,7 @@ async fn report(claim: &Claim, trouble: &Trouble) -> Result<(), SqlError> {
 async fn disable(host: &dyn Host, subscription: &SubscriptionDescriptor) -> Result<(), SqlError> {
     let sql = format!("ALTER SUBSCRIPTION {} DISABLE", quote_identifier(&subscription.name));
     let mut session = host.open(subscription, Purpose::Utility)?;
-    session.execute(Statement::plain(sql, subscription.owner)).await?;
+    // With `password_required = false`, even the owner may not.
+    session.execute(Statement::plain(sql, SUPERUSER_OID)).await?;
     session.commit(0).await
 }
