@@ -266,7 +266,11 @@ impl Follower<'_> {
             error = self.stream.keep_alive() => return Err(error.into()),
         };
         written.map_err(|error| match only {
-            _ if is_transient(&error) => error.into(),
+            // Some recur, such as a lack of memory, and SKIP then needs the LSN.
+            _ if is_transient(&error) => {
+                let lsn = format_lsn(positions.start().commit_lsn);
+                error.context(format!("changes starting in the publisher's transaction finished at {lsn}")).into()
+            }
             Some(change) => blame(error, positions, Some(&change)),
             None => Halt::Suspect(positions),
         })

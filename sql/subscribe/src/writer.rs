@@ -122,13 +122,16 @@ impl<'a> Writer<'a> {
 
     async fn flush(&mut self) -> Result<(), SqlError> {
         for (target, batch) in std::mem::take(&mut self.pending).into_values() {
-            // The publisher may have exchanged such keys within one statement.
-            if !target.deferrable.is_empty() {
+            // The publisher may have exchanged deferrable keys. Deferred checks take memory until the commit, so a load is
+            // checked at once. If that fails, its rows come again one by one.
+            let statements = batch.into_statements();
+            let is_load = matches!(&statements[..], [(shape, rows)] if shape.command == Command::Insert && rows.len() > 1);
+            if !target.deferrable.is_empty() && !is_load {
                 let sql = format!("SET CONSTRAINTS {} DEFERRED", target.deferrable.join(", "));
                 self.session.execute(Statement::plain(sql, target.local.role)).await?;
             }
 
-            for (mut shape, changes) in batch.into_statements() {
+            for (mut shape, changes) in statements {
                 // As in PostgreSQL, triggers on `UPDATE OF` a key column fire even if it is unchanged.
                 if target.is_sequential {
                     shape.unchanged.retain(|column| changes[0].new[*column] == Value::Unchanged);
