@@ -75,7 +75,8 @@ impl JobKind for Subscriber {
                 took if took > PAUSE_MAX => PAUSE_MIN,
                 _ => (2 * pause).min(PAUSE_MAX),
             };
-            if trouble.forbids_retry || (claim.subscription.options.disables_on_error && !is_transient(&trouble.error)) {
+            if trouble.forbids_retry || (claim.subscription.options.disables_on_error && !is_transient(&trouble.error))
+            {
                 return disable(&*self.host, &claim.subscription).await;
             }
             sleep(pause).await;

@@ -125,7 +125,8 @@ impl<'a> Writer<'a> {
             // The publisher may have exchanged deferrable keys. Deferred checks take memory until the commit, so a load is
             // checked at once. If that fails, its rows come again one by one.
             let statements = batch.into_statements();
-            let is_load = matches!(&statements[..], [(shape, rows)] if shape.command == Command::Insert && rows.len() > 1);
+            let is_load =
+                matches!(&statements[..], [(shape, rows)] if shape.command == Command::Insert && rows.len() > 1);
             if !target.deferrable.is_empty() && !is_load {
                 let sql = format!("SET CONSTRAINTS {} DEFERRED", target.deferrable.join(", "));
                 self.session.execute(Statement::plain(sql, target.local.role)).await?;
