@@ -54,6 +54,24 @@ async fn every_reference_follows_its_object_into_another_cluster() -> Result<()>
 }
 
 #[tokio::test]
+async fn a_slot_still_gets_changes_after_its_database_is_replaced() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (source, target) = (start(&directory, "source").await?, start(&directory, "target").await?);
+    let (from, to) = (source.connect().await?, target.connect().await?);
+    rows(&from, "CREATE TABLE t (id int PRIMARY KEY); CREATE PUBLICATION p FOR TABLE t").await?;
+    rows(&from, &format!("BACKUP INTO {COLLECTION}")).await?;
+
+    rows(&to, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')").await?;
+    rows(&to, &format!("RESTORE FROM LATEST IN {COLLECTION}")).await?;
+    rows(&to, "INSERT INTO t VALUES (1)").await?;
+
+    let kinds = "SELECT string_agg(chr(get_byte(data, 0)), '')
+        FROM pg_logical_slot_get_binary_changes('s', NULL, NULL, 'proto_version', '1', 'publication_names', 'p')";
+    assert_eq!(rows(&to, kinds).await?, ["BRIC"]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_ordinary_role_backs_up_and_restores_its_own_large_objects() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let node = start(&directory, "node").await?;

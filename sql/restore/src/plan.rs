@@ -249,6 +249,7 @@ fn translate(draft: &mut Draft<'_>, catalog: &mut Catalog) -> Result<Vec<Descrip
         let old_id = old.id();
         let mut new = draft.ids.descriptor(old);
         reset_state(&mut new, draft.request);
+        publications::keep_slots(draft.target, &mut new);
         privileges::adjust(draft, catalog, &mut new)?;
         if let Some(precedence) = &precedence {
             precedence.adjust(draft, catalog, &mut new);

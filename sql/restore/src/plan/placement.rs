@@ -15,10 +15,7 @@ use crate::request::{REMOVE_REGIONS, SKIP_LOCALITIES};
 pub(super) fn adjust(draft: &mut Draft<'_>, catalog: &Catalog, object: &mut Descriptor) -> Result<(), SqlError> {
     let removes_regions = draft.request.has(REMOVE_REGIONS);
     match object {
-        Descriptor::Database(database) => {
-            database.regions.take_if(|_| removes_regions);
-            (database.captures, database.has_change_records) = (Vec::new(), false);
-        }
+        Descriptor::Database(database) if removes_regions => database.regions = None,
         Descriptor::Table(table) => {
             if removes_regions {
                 if table.region_column().is_some() {

@@ -26,6 +26,14 @@ pub(super) fn remove_memberships(draft: &mut Draft<'_>) {
     }
 }
 
+/// Slots belong to this cluster. A database loses those in its backup, and keeps those of the database that it replaces.
+pub(super) fn keep_slots(target: &Catalog, object: &mut Descriptor) {
+    let Descriptor::Database(database) = object else { return };
+    let replaced = target.database_by_id(database.id);
+    database.captures = replaced.map(|old| old.captures.clone()).unwrap_or_default();
+    database.has_change_records = replaced.is_some_and(|old| old.has_change_records);
+}
+
 /// One warning for each publication, and each slot of all tables, that includes a table with restored rows.
 pub(crate) fn warnings<'a>(catalog: &Catalog, restored: impl Iterator<Item = &'a TableDescriptor>) -> Vec<SqlError> {
     let mut senders = BTreeSet::new();
