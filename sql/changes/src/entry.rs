@@ -109,6 +109,9 @@ pub struct RecordedTable {
     /// It has partitions and no rows, so it appears only in a [`Truncate`].
     #[prost(bool, tag = "4")]
     pub is_partitioned: bool,
+    /// The [hashes](RecordedTable::name_hash) of the names of the database's other publications.
+    #[prost(fixed32, repeated, tag = "5")]
+    pub other_publications: Vec<u32>,
 }
 
 /// A partitioned table above a recorded one.
@@ -244,6 +247,16 @@ impl Tuple {
 }
 
 impl RecordedTable {
+    /// An element of [`RecordedTable::other_publications`].
+    pub fn name_hash(publication: &str) -> u32 {
+        crc32c::crc32c(publication.as_bytes())
+    }
+
+    /// Whether a publication existed at the time of the change. A collision of hashes can make it err towards `true`.
+    pub fn had_publication(&self, name: &str) -> bool {
+        self.publications.iter().any(|own| own.name == name) || self.other_publications.contains(&Self::name_hash(name))
+    }
+
     /// The value of [`Rows::table`].
     pub fn to_bytes(&self) -> Bytes {
         self.encode_to_vec().into()

@@ -39,7 +39,7 @@ fn records() {
         LogicalMessage { is_transactional: true, prefix: text(), content: blob() }
         RecordedTable {
             relation: Relation { id: 1, ..Relation::default() }, ancestors: vec![Ancestor::default()],
-            publications: vec![Published::default()], is_partitioned: true,
+            publications: vec![Published::default()], is_partitioned: true, other_publications: vec![1],
         }
         Ancestor { relation: Relation { id: 1, ..Relation::default() }, positions: vec![1] }
         Published {

@@ -115,8 +115,7 @@ impl Pgoutput {
     }
 
     fn route(&self, table: &RecordedTable) -> Result<Option<Route>, SqlError> {
-        let is_recorded = |name: &str| table.publications.iter().any(|publication| publication.name == name);
-        match self.missing.iter().find(|name| self.is_strict && !is_recorded(name)) {
+        match self.missing.iter().find(|name| self.is_strict && !table.had_publication(name)) {
             Some(name) => Err(missing_publication(code::UNDEFINED_OBJECT, name)),
             None => Route::of(table, &self.options.publications),
         }

@@ -195,6 +195,22 @@ fn a_failing_row_filter_stops_only_its_consumers() {
 }
 
 #[test]
+fn a_dropped_publication_stops_its_consumers_only_after_their_backlog() {
+    in_runtime(async {
+        let schema = format!("{TABLE}; CREATE TABLE u (id int); CREATE PUBLICATION gone FOR TABLE u");
+        let mut fixture = Fixture::start(&schema).await;
+        fixture.run("SET postgresql_version = 15").await;
+        fixture.run("INSERT INTO t VALUES (1, 'a'); INSERT INTO u VALUES (2)").await;
+        fixture.run("DROP PUBLICATION gone").await;
+        assert_eq!(fixture.changes("gone").await, ["insert u (2)"]);
+
+        fixture.run("INSERT INTO t VALUES (3, 'b')").await;
+        let error = stream::changes(&mut fixture.session, "gone").await.expect_err("the publication is gone");
+        assert_eq!(error.sqlstate(), "42704");
+    });
+}
+
+#[test]
 fn shifted_keys_can_be_applied_row_by_row() {
     in_runtime(async {
         let schema = "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 5000)";

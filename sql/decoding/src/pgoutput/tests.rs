@@ -27,7 +27,7 @@ fn published(name: &str) -> Published {
 /// Table 1, which is a partition of table 2, whose columns are in the other order.
 fn table(publications: Vec<Published>) -> RecordedTable {
     let ancestors = vec![Ancestor { relation: relation(2, ["v", "k"]), positions: vec![1, 0] }];
-    RecordedTable { relation: relation(1, ["k", "v"]), ancestors, publications, is_partitioned: false }
+    RecordedTable { relation: relation(1, ["k", "v"]), ancestors, publications, ..RecordedTable::default() }
 }
 
 /// Each character is a column's value.

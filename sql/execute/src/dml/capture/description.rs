@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    Capture, CaptureScope, ColumnDescriptor, IndexDescriptor, PG_CATALOG_OID, Table, TableLocality, TablePublication,
+    Capture, CaptureScope, ColumnDescriptor, IndexDescriptor, PG_CATALOG_OID, PublicationDescriptor, Table, TableLocality, TablePublication,
 };
 use sql_changes::{Ancestor, Column, Published, RecordedTable, Relation, UserType};
 use sql_error::SqlError;
@@ -38,10 +38,14 @@ pub(super) fn describe(
     let names = Context { catalog: catalog.clone(), session: canonical_view(running, true) };
     let relation = relation_of(table, &names);
     let ancestors = lineage[1..].iter().map(|ancestor| ancestor_of(&relation, relation_of(ancestor, &names)));
+    let others = catalog
+        .all::<PublicationDescriptor>(running.view.database_id)
+        .filter(|other| publications.iter().all(|own| own.publication.id != other.id));
     let description = RecordedTable {
         ancestors: ancestors.collect::<Result<_, _>>()?,
         publications: publications.iter().map(|own| published(own, lineage[own.level])).collect(),
         is_partitioned: table.is_partitioned(),
+        other_publications: others.map(|other| RecordedTable::name_hash(&other.name)).collect(),
         relation,
     };
 
