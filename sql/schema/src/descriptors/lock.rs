@@ -71,8 +71,9 @@ impl Ddl<'_> {
         self.acquire_tables(ids, mode).await
     }
 
-    /// Locks tables that gain or lose an inheritance child. They may be in use: a trigger can create a child of its table.
-    pub(crate) async fn lock_parents(&mut self, ids: &[u32]) -> Result<(), SqlError> {
+    /// Locks tables that gain or lose an inheritance child or a publication. The session may be using them: a trigger can
+    /// create a child of its table.
+    pub(crate) async fn lock_in_use(&mut self, ids: &[u32]) -> Result<(), SqlError> {
         self.acquire_tables(ids, LockMode::ShareUpdateExclusive).await?;
         ids.iter().for_each(|id| _ = self.locked.entry(*id).or_insert(LockMode::ShareUpdateExclusive));
         Ok(())

@@ -57,9 +57,10 @@ pub(super) async fn change(
         }
     }
 
-    ddl.lock_tables(&Vec::from_iter(changes.keys().copied()), ddl.lock_mode).await?;
+    ddl.lock_in_use(&Vec::from_iter(changes.keys().copied())).await?;
     for (id, member) in changes {
-        let mut table = ddl.locked_table(id).await?.descriptor().clone();
+        let locked = ddl.table_by_id(id).ok_or_else(|| SqlError::internal("a locked table has vanished"))?;
+        let mut table = locked.descriptor().clone();
         table.publications.retain(|old| old.publication_id != publication.id);
         table.publications.extend(member);
         ddl.put_table(table).await?;

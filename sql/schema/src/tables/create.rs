@@ -82,7 +82,7 @@ async fn set_parents(
         check_parent(ddl, &parent, table)?;
         table.parents.push(parent.id);
     }
-    ddl.lock_parents(&table.parents).await
+    ddl.lock_in_use(&table.parents).await
 }
 
 /// Finds and locks the table of PARTITION OF.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
-    Capture, CaptureScope, ColumnDescriptor, IndexDescriptor, PG_CATALOG_OID, PublicationDescriptor, Table, TableLocality, TablePublication,
+    Capture, CaptureScope, ColumnDescriptor, IndexDescriptor, PG_CATALOG_OID, PublicationDescriptor, Table,
+    TableLocality, TablePublication,
 };
 use sql_changes::{Ancestor, Column, Published, RecordedTable, Relation, UserType};
 use sql_error::SqlError;

@@ -42,7 +42,7 @@ pub(super) async fn change_link(
                 let message = format!("relation \"{}\" is not a parent of relation \"{}\"", parent.name, table.name);
                 return Err(SqlError::new(code::UNDEFINED_TABLE, message));
             }
-            ddl.lock_parents(&[parent.id]).await?;
+            ddl.lock_in_use(&[parent.id]).await?;
             unlink(ddl, parent.id, table).await?;
         }
     }
@@ -125,7 +125,7 @@ async fn inherit(ddl: &mut Ddl<'_>, table: &Table, name: &ObjectName) -> Result<
 
     // The descendants are locked too, so that no other transaction closes a cycle through one of them.
     let locked = [vec![parent.id], acyclic_tree(ddl, &parent, table)?].concat();
-    ddl.lock_parents(&locked).await?;
+    ddl.lock_in_use(&locked).await?;
     check_compatible(&ddl.context(), &parent, table)?;
 
     let mut child = table.descriptor().clone();
