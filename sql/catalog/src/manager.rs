@@ -287,7 +287,7 @@ impl CatalogManager {
         let (now, lease_ns) = (self.database.now()?, self.settings.catalog_lease_ms * 1_000_000);
         let pins = {
             let mut pins = self.pins.lock();
-            let older = pins.older_than(version, None, None);
+            let older = pins.older_than(version, None, |_| true);
             pins.are_in_lease = !older.is_empty();
             older
         };

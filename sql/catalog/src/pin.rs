@@ -121,7 +121,7 @@ impl Pin {
         let pins = self.manager.pins.lock();
         let previous = std::mem::replace(&mut self.committed, self.manager.current());
         self.committed_at = pins.first_read_at;
-        if pins.open.get(&self.id).is_none_or(|record| record.uses(None).next().is_none()) {
+        if pins.open.get(&self.id).is_none_or(|record| record.uses(|_| true).next().is_none()) {
             self.read_at = pins.read_at;
             self.expiration = pins.expiration.clone();
         }
@@ -405,7 +405,7 @@ impl Drop for Pin {
     fn drop(&mut self) {
         let mut pins = self.manager.pins.lock();
         let record = pins.open.remove(&self.id);
-        self.manager.uses_ended(&pins, record.iter().flat_map(|record| record.uses(None)).map(|(_, since)| since));
+        self.manager.uses_ended(&pins, record.iter().flat_map(|record| record.uses(|_| true)).map(|(_, since)| since));
         drop(pins);
     }
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use sql_context::activity::Activity;
 use txn::{Expiration, Timestamp};
 
+use crate::TableUse;
 use crate::lease::OlderPin;
 use crate::locks::QueuePlace;
-use crate::{TableLock, TableUse};
 
 /// The version of a use that has passed stored requests, so that they all wait for it.
 pub(crate) const ALWAYS_OLDER: u64 = 0;
@@ -77,13 +77,11 @@ impl PinRecord {
         }
     }
 
-    /// The granted and the queued uses, each with its version, except those queued behind `request`.
-    pub fn uses(&self, request: Option<&TableLock>) -> impl Iterator<Item = (TableUse, u64)> {
+    /// The granted uses, and the queued ones that `counts`, each with its version.
+    pub fn uses(&self, counts: impl Fn(&QueuePlace) -> bool) -> impl Iterator<Item = (TableUse, u64)> {
         let version = |place: &Place| place.waiting.as_ref().map_or(ALWAYS_OLDER, |waiting| waiting.version);
-        let is_ahead = move |place: &&Place| {
-            place.waiting.as_ref().zip(request).is_none_or(|(waiting, request)| !waiting.behind.contains(request))
-        };
-        let places = self.places.values().filter(is_ahead).map(move |place| (place.wanted, version(place)));
+        let places = self.places.values().filter(move |place| place.waiting.as_ref().is_none_or(&counts));
+        let places = places.map(move |place| (place.wanted, version(place)));
         let sequences = self.sequences.iter().map(|(used, since)| (*used, *since));
         self.tables.iter().copied().chain(sequences).chain(places)
     }
@@ -96,10 +94,15 @@ impl PinRecord {
 }
 
 impl Pins {
-    /// The uses that began before `version`, except those of one pin and those queued behind `request`.
-    pub fn older_than(&self, version: u64, except: Option<PinId>, request: Option<&TableLock>) -> Vec<OlderPin> {
+    /// The uses that began before `version`, except those of one pin and the queued ones that do not count.
+    pub fn older_than(
+        &self,
+        version: u64,
+        except: Option<PinId>,
+        counts: impl Fn(&QueuePlace) -> bool,
+    ) -> Vec<OlderPin> {
         let records = self.open.iter().filter(|(id, _)| Some(**id) != except);
-        let uses = records.flat_map(|(_, record)| record.uses(request));
+        let uses = records.flat_map(|(_, record)| record.uses(&counts));
 
         let mut oldest: BTreeMap<TableUse, u64> = BTreeMap::new();
         for (used, since) in uses.filter(|(_, since)| *since < version) {

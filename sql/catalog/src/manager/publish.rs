@@ -25,6 +25,7 @@ use txn::{COMMIT_WINDOW, ReadKind, Timestamp, Transaction, TxnId, TxnOptions};
 use super::{CatalogManager, PinId};
 use crate::lease::Lease;
 use crate::locks::LockReport;
+use crate::locks::QueuePlace;
 use crate::mutation::{self, Mutant};
 use crate::peer_message::{CatalogUpdate, SessionReport, SyncRequest, Synced};
 use crate::{Catalog, Descriptor, keys, prepared, store};
@@ -192,8 +193,13 @@ impl CatalogManager {
             Box::pin(self.poll_statistics()).await.ok()?;
         }
 
+        // A wait for the writers of any table passes queued statements, which check the captures when they get their turn.
+        let passes_queues = request.wanted.iter().any(|(table, _)| *table == crate::ANY_TABLE);
+        let is_ahead = |waiting: &QueuePlace| {
+            !passes_queues && request.request.as_ref().is_none_or(|request| !waiting.behind.contains(request))
+        };
         let is_blocked = || {
-            let older = self.pins.lock().older_than(request.version, except, request.request.as_ref());
+            let older = self.pins.lock().older_than(request.version, except, is_ahead);
             older.iter().any(|used| used.blocks(request.version, &request.wanted))
         };
         let unblocked = async {
