@@ -74,7 +74,7 @@ fn a_statement_that_fails_or_is_retried_consumes_nothing() {
              PERFORM pg_advisory_xact_lock(1); UPDATE sink SET n = seen + {count}; END $$"
         );
         let overtake = async {
-            let waits = "SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
+            let waits = "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
             while run(&mut b, waits).await.expect(waits).is_empty() {
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             }
@@ -84,6 +84,20 @@ fn a_statement_that_fails_or_is_retried_consumes_nothing() {
 
         assert_holds(&mut b, "SELECT n = 12 FROM sink").await;
         assert!(changes(&mut b, "peek", "NULL").await.is_empty());
+    });
+}
+
+#[test]
+fn a_subquery_shows_the_same_changes_to_every_outer_row() {
+    in_runtime(async {
+        let [one, _two] = two_nodes().await;
+        let mut a = session(&one).await;
+        let create = "SELECT pg_create_logical_replication_slot('feed', 'wal2json')";
+        run_all(&mut a, &["CREATE TABLE t (id int PRIMARY KEY)", create, "INSERT INTO t VALUES (1), (2), (3)"]).await;
+
+        let changes = format!("pg_logical_slot_get_changes('feed', NULL, NULL, {OPTIONS})");
+        let is_changed = format!("EXISTS (SELECT FROM {changes} WHERE strpos(data, ':' || id) > 0)");
+        assert_holds(&mut a, &format!("SELECT count(*) = 3 FROM t WHERE {is_changed}")).await;
     });
 }
 

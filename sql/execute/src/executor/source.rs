@@ -66,6 +66,15 @@ pub(super) async fn functions<'p>(
                 let args = run.eval_all(&call.args).await?;
                 Box::new(run.invoke(|| Invocation::Session(*function, args.to_vec())).await?.into_iter().map(Ok))
             }
+            Op::Effect(Effect::SessionOnce(function)) => {
+                if !run.session_results.contains_key(id) {
+                    let args = run.eval_all(&call.args).await?;
+                    let values = run.invoke(|| Invocation::Session(*function, args.to_vec())).await?;
+                    run.session_results.insert(*id, Arc::new(values));
+                }
+                let values = run.session_results[id].clone();
+                Box::new((0..values.len()).map(move |index| Ok(values[index].clone())))
+            }
             Op::Routine(routine) if call.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
                 if runs_on_demand(routine, &args, run) {
