@@ -343,6 +343,27 @@ class ConsoleTest(unittest.TestCase):
         self.log_in("ann", "")
         expect(changefeeds).to_contain_text("No changefeeds")
 
+    def test_replication_problems_are_listed(self) -> None:
+        node = self.start("start-single-node", "--insecure")
+        sql = self.connect(node)
+        sql.execute("SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
+        sql.execute("PAUSE JOBS SELECT job_id FROM pg_jobs WHERE job_type = 'CHANGE LOG'")
+        # The publisher is the node itself, which lacks that database.
+        source = f"host=127.0.0.1 port={node.port} user=postgres dbname={MARKUP}"
+        sql.execute(f"""CREATE SUBSCRIPTION "{MARKUP}" CONNECTION '{source}' PUBLICATION p WITH (connect = false, slot_name = s)""")
+        sql.execute(f'ALTER SUBSCRIPTION "{MARKUP}" ENABLE')
+
+        self.page.goto(f"http://{node.http}/#/problems")
+        problems = self.panel("Current problems")
+        expect(problems).to_contain_text("1 subscription cannot apply changes")
+        expect(problems).to_contain_text(re.compile(r"receive no changes.*job \d+ is paused"))
+        self.shows_markup_as_text(problems)
+
+        self.visit("Replication")
+        subscriptions = self.panel("Subscriptions")
+        subscriptions.get_by_label("Details").click()
+        self.shows_markup_as_text(subscriptions.locator(".notice.bad"))
+
     def test_loads_without_a_quorum(self) -> None:
         for lost_region, headline in [("us", "Region us is unreachable"), ("eu", "Node 1 is down")]:
             # With two nodes, every range needs the first.

@@ -110,9 +110,7 @@ async fn advance(session: &mut Session, claim: &Arc<Claim>, confirmed: Lsn, targ
 pub(super) async fn pg_replication_slots(session: &mut Session, table: &SystemTable) -> Result<Vec<Row>, SqlError> {
     let status = session.shared.slots.list().await?;
     if let Some(blocker) = status.blocker.as_ref().filter(|_| !status.slots.is_empty()) {
-        session.warning(
-            SqlError::new(code::WARNING, "replication slots are not advancing").detail(format!("Cause: {blocker}.")),
-        );
+        session.warning(SqlError::new(code::WARNING, format!("replication slots are not advancing: {blocker}")));
     }
 
     let columns = [
