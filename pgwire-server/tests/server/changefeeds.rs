@@ -70,13 +70,17 @@ async fn await_error(client: &Client, status: &str, text: &str) -> Result<()> {
 }
 
 fn messages_in(directory: &Path) -> Result<Vec<String>> {
+    Ok(values_in(directory)?.iter().map(summary).collect())
+}
+
+fn values_in(directory: &Path) -> Result<Vec<Value>> {
     let files = std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
     let mut files = files.collect::<Result<Vec<_>>>()?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "ndjson"));
     files.sort();
 
     let text = files.iter().map(std::fs::read_to_string).collect::<Result<String, _>>()?;
-    text.lines().map(|line| Ok(summary(&line.parse::<Value>()?))).collect()
+    text.lines().map(|line| Ok(line.parse()?)).collect()
 }
 
 #[tokio::test]
@@ -163,6 +167,24 @@ async fn a_deferrable_primary_key_is_no_key() -> Result<()> {
     let directory = data.path().join("extern/t");
     eventually(async || messages_in(&directory).is_ok_and(|messages| messages.len() == 3)).await?;
     assert_eq!(messages_in(&directory)?, [r#"r null "old""#, r#"c null "new""#, "d null null"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_row_without_a_key_is_identified_by_all_its_values() -> Result<()> {
+    let data = TempDir::new()?;
+    let node = Node::start(data.path()).await?;
+    let client = node.connect().await?;
+    client.batch_execute("CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a')").await?;
+    let create = "CREATE CHANGEFEED FOR t INTO 'nodelocal://1/t' WITH no_initial_scan, batch_interval = '0s'";
+    client.batch_execute(create).await?;
+
+    client.batch_execute("ALTER TABLE t DROP CONSTRAINT t_pkey").await?;
+    client.batch_execute("UPDATE t SET v = 'b'; DELETE FROM t").await?;
+    let directory = data.path().join("extern/t");
+    eventually(async || messages_in(&directory).is_ok_and(|messages| messages.len() == 2)).await?;
+    let old_rows = Vec::from_iter(values_in(&directory)?.iter().map(|message| message["before"].to_string()));
+    assert_eq!(old_rows, [r#"{"k":1,"v":"a"}"#, r#"{"k":1,"v":"b"}"#]);
     Ok(())
 }
 

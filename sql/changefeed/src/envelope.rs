@@ -82,6 +82,7 @@ impl Encoder {
         let stored = &table.relation.columns;
         let has_primary_key = stored.iter().any(|column| column.is_primary_key);
         let has_identity_index = table.relation.replica_identity == u32::from(b'i');
+        let is_keyless = table.relation.is_keyless();
         let field = |(position, named, column): (usize, &Column, &Column)| {
             let mut label = Vec::new();
             push_string(&mut label, &column.name);
@@ -91,11 +92,12 @@ impl Encoder {
                 position,
                 type_id: column.user_type.as_ref().map_or(column.type_id, |user_type| user_type.base_id),
                 is_key: if has_primary_key { column.is_primary_key } else { has_identity_index && column.is_identity },
-                is_in_old_row: named.is_identity || column.is_identity || column.is_primary_key,
+                is_in_old_row: is_keyless || named.is_identity || column.is_identity || column.is_primary_key,
             }
         };
         let columns = positions.into_iter().zip(&relation.columns).map(|(at, named)| (at, named, &stored[at]));
-        let has_full_identity = [relation, &table.relation].iter().any(|own| own.replica_identity == u32::from(b'f'));
+        let has_full_identity =
+            is_keyless || [relation, &table.relation].iter().any(|own| own.replica_identity == u32::from(b'f'));
         Some(Encoder { names, fields: columns.map(field).collect(), has_full_identity })
     }
 

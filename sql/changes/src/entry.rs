@@ -171,6 +171,13 @@ pub struct Relation {
     pub columns: Vec<Column>,
 }
 
+impl Relation {
+    /// Whether neither a primary key nor a replica identity tells its rows apart. Its old rows are then recorded whole.
+    pub fn is_keyless(&self) -> bool {
+        !self.columns.iter().any(|column| column.is_identity || column.is_primary_key)
+    }
+}
+
 /// A column of a [`Relation`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Column {

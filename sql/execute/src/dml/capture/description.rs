@@ -81,7 +81,8 @@ fn is_key(table: &RecordedTable, at: usize) -> bool {
     let inherited =
         table.ancestors.iter().flat_map(|ancestor| ancestor.relation.columns.iter().zip(&ancestor.positions));
     let inherited = inherited.filter(|(_, position)| **position as usize == at).map(|(column, _)| column);
-    inherited.chain([&table.relation.columns[at]]).any(|column| column.is_identity || column.is_primary_key)
+    table.relation.is_keyless()
+        || inherited.chain([&table.relation.columns[at]]).any(|column| column.is_identity || column.is_primary_key)
 }
 
 fn may_print_names(ty: PgType) -> bool {
