@@ -6,6 +6,8 @@ mod lookup;
 mod privilege;
 mod size;
 
+pub use size::file_node;
+
 pub use privilege::has_privilege_on;
 
 use sql_error::SqlError;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_catalog::pg_catalog::context::{index_columns, listed_columns, shown_columns, shown_indexes, system_schema_id};
-use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{ColumnDescriptor, FIRST_INDEX_ID, ForeignKeyDescriptor, SUPERUSER_OID, Table};
+use sql_catalog::pg_catalog::{Context, SystemTable, file_node};
+use sql_catalog::{ColumnDescriptor, ForeignKeyDescriptor, SUPERUSER_OID, Table};
 use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
@@ -181,11 +181,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
         classes.push(user_table(context, table));
         classes.extend(shown_indexes(table).map(|index| Class {
             id: index.id,
-            place: match index.index_id {
-                _ if table.is_partitioned() => 0,
-                FIRST_INDEX_ID => index.id,
-                place => place,
-            },
+            place: file_node(table, index, index.id).unwrap_or(0),
             name: &index.name,
             schema_id: table.schema_id,
             owner: table.owner,
@@ -244,11 +240,7 @@ fn user_table<'c>(context: &Context, table: &'c Table) -> Class<'c> {
     let has_rows = table.kind().has_storage() && !table.is_partitioned();
     Class {
         id: table.id,
-        place: match table.primary.index_id {
-            _ if !has_rows => 0,
-            FIRST_INDEX_ID => table.id,
-            place => place,
-        },
+        place: file_node(table, &table.primary, table.id).unwrap_or(0),
         name: &table.name,
         schema_id: table.schema_id,
         owner: table.owner,

@@ -6,7 +6,7 @@ use sql_types::{Datum, Numeric, PgType};
 use super::{Definition, oid_argument, relation_argument, strict};
 use crate::pg_catalog::Context;
 use crate::pg_catalog::context::Relation;
-use crate::{Command, WritePath};
+use crate::{Command, FIRST_INDEX_ID, IndexDescriptor, Table, WritePath};
 
 const DEFAULT_TABLESPACE_OID: u32 = 1663;
 
@@ -22,10 +22,13 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         };
         bytes.map_or(Datum::Null, |bytes| Datum::Text(pretty(&bytes)))
     }),
-    strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| filenode(context, arguments, 0)),
+    strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| {
+        relation_argument(context, arguments, 0).and_then(|oid| file_node_of(context, oid)).map_or(Datum::Null, Datum::Oid)
+    }),
     strict("pg_filenode_relation", PgType::Regclass, (2, 2), |context, arguments| {
         let is_default = matches!(oid_argument(arguments, 0), Some(0 | DEFAULT_TABLESPACE_OID));
-        if is_default { filenode(context, arguments, 1) } else { Datum::Null }
+        let node = oid_argument(arguments, 1).filter(|_| is_default);
+        node.and_then(|node| relation_of_file_node(context, node)).map_or(Datum::Null, Datum::Oid)
     }),
     strict("pg_relation_is_publishable", PgType::Bool, (1, 1), |context, arguments| {
         is_permanent_table(context, arguments).map_or(Datum::Null, Datum::Bool)
@@ -44,15 +47,28 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
 ];
 
-/// A relation with storage has its OID as its file node.
-fn filenode(context: &Context, arguments: &[Datum], position: usize) -> Datum {
-    let has_storage = |id: &u32| match context.relation(*id) {
-        Some(Relation::Table(table)) => table.kind().has_storage(),
-        Some(Relation::Index(..) | Relation::Sequence(_)) => true,
-        Some(Relation::System(table)) => table.kind == 'r',
-        _ => false,
-    };
-    relation_argument(context, arguments, position).filter(has_storage).map_or(Datum::Null, Datum::Oid)
+/// The `relfilenode` of a table or an index with this OID. It changes whenever the entries of `index` are rebuilt.
+pub fn file_node(table: &Table, index: &IndexDescriptor, oid: u32) -> Option<u32> {
+    let has_rows = table.kind().has_storage() && !table.is_partitioned();
+    has_rows.then_some(if index.index_id == FIRST_INDEX_ID { oid } else { index.index_id })
+}
+
+fn file_node_of(context: &Context, oid: u32) -> Option<u32> {
+    match context.relation(oid)? {
+        Relation::Table(table) => file_node(&table, &table.primary, oid),
+        Relation::Index(table, index) => file_node(&table, &index, oid),
+        Relation::Sequence(_) => Some(oid),
+        Relation::System(table) => (table.kind == 'r').then_some(oid),
+        Relation::Composite(_) => None,
+    }
+}
+
+fn relation_of_file_node(context: &Context, node: u32) -> Option<u32> {
+    let rebuilt = context.tables().find_map(|table| {
+        let index = table.all_indexes().find(|index| index.index_id == node)?;
+        Some(if index.index_id == table.primary.index_id { table.id } else { index.id })
+    });
+    Some(rebuilt.unwrap_or(node)).filter(|oid| file_node_of(context, *oid) == Some(node))
 }
 
 /// From the relation that is the first argument. The last one says whether triggers count.
