@@ -27,7 +27,9 @@ pub use builtin::{Operator, operators};
 pub use context::{Context, Precedence};
 pub use extent::{Counted, Extent, SizeFunction};
 pub use function_entry::FunctionEntry;
-pub use functions::{Definition, PrintFunction, existing_relation, file_node, functions, has_privilege_on, oid_argument};
+pub use functions::{
+    Definition, PrintFunction, existing_relation, file_node, functions, has_privilege_on, oid_argument,
+};
 pub use layout::{SystemColumn, SystemTable, stored_table, table, table_by_oid, table_in, tables};
 pub use session_function::{LargeObjectFunction, OriginFunction, SessionFunction, SlotFunction};
 pub use settings::pg_settings;

@@ -219,7 +219,8 @@ async fn refuse_active_slots(ddl: &mut Ddl<'_>, database: &DatabaseDescriptor) -
         count => format!("There are {count} active slots."),
     };
     let message = format!("database \"{}\" is used by an active logical replication slot", database.name);
-    Err(SqlError::new(code::OBJECT_IN_USE, message).detail(detail))
+    let hint = "Stop its consumers, and end its changefeeds with CANCEL JOB.";
+    Err(SqlError::new(code::OBJECT_IN_USE, message).detail(detail).hint(hint))
 }
 
 /// Waits until no reachable node has another session in the database. `force` terminates them.

@@ -23,7 +23,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         bytes.map_or(Datum::Null, |bytes| Datum::Text(pretty(&bytes)))
     }),
     strict("pg_relation_filenode", PgType::Oid, (1, 1), |context, arguments| {
-        relation_argument(context, arguments, 0).and_then(|oid| file_node_of(context, oid)).map_or(Datum::Null, Datum::Oid)
+        relation_argument(context, arguments, 0)
+            .and_then(|oid| file_node_of(context, oid))
+            .map_or(Datum::Null, Datum::Oid)
     }),
     strict("pg_filenode_relation", PgType::Regclass, (2, 2), |context, arguments| {
         let is_default = matches!(oid_argument(arguments, 0), Some(0 | DEFAULT_TABLESPACE_OID));

@@ -74,20 +74,9 @@ async fn create(
         owner: view.user().id,
         description: sql_parser::redacted_statement(statement).into_owned(),
     };
-    let mut keyless = request.tables.clone();
-    keyless.retain(|table| {
-        !table.primary_constraint().is_some_and(|index| table.identifies_rows(index))
-            && !table.has_full_identity()
-            && table.identity_index().is_none()
-    });
 
     let node = session.shared.backups.clone();
     let id = node.jobs.create(&transaction, sql_changefeed::prepare(&node, &catalog, request).await?).await?;
-    for table in keyless {
-        let message = format!("updates and deletes of \"{}\" will not identify their rows", table.name);
-        let hint = "Add a primary key that is not deferrable, or set REPLICA IDENTITY FULL.";
-        session.warning(SqlError::new(code::WARNING, message).hint(hint));
-    }
     Ok(backup::job_starting(session, id, "CREATE CHANGEFEED"))
 }
 
