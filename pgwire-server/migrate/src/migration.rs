@@ -83,7 +83,8 @@ impl Migration {
         let subscribed = BTreeSet::from_iter(inventory::relations(&mut self.standby.session, &is_subscribed).await?);
 
         let refresh = format!(
-            "ALTER SUBSCRIPTION {name} REFRESH PUBLICATION on the {}, and wait for the table's copy",
+            "ALTER SUBSCRIPTION {name} REFRESH PUBLICATION on the {}, with default_transaction_read_only off and \
+             session_replication_role = replica, and wait for the table's copy",
             self.standby.side()
         );
         for Table { name: table, label, .. } in &tables {

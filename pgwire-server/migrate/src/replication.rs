@@ -189,7 +189,8 @@ async fn subscription_state(subscriber: &mut Server, name: &str) -> Result<[Stri
         true => format!("SELECT state, error FROM pg_subscription_status WHERE subname = '{name}'"),
         false => format!(
             "SELECT CASE WHEN NOT subenabled THEN 'disabled' WHEN pid IS NULL THEN 'retrying' ELSE 'streaming' END,
-                'no worker runs, and the server''s log has ' || apply_error_count || ' errors of this subscription'
+                'no worker runs, and the server''s log has ' || apply_error_count || ' errors of this subscription. '
+                'If they repeat, correct their cause on that server'
             FROM pg_subscription s JOIN pg_stat_subscription w ON w.subid = s.oid
             JOIN pg_stat_subscription_stats e ON e.subid = s.oid WHERE s.subname = '{name}'"
         ),
