@@ -149,16 +149,19 @@ async fn check_subscriber(cluster: &SimCluster) -> Result<()> {
     Ok(())
 }
 
-/// The first deliveries of each counter must rise by one, up to its value. A lost answer may have left several changefeeds.
+/// The first deliveries of each counter must rise by one, from its scanned row up to its value. A lost answer may have
+/// left several changefeeds.
 async fn check_feeds(cluster: &SimCluster) -> Result<()> {
     let mut feeds: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();
     for (name, contents) in cluster.destination_files().await {
         let job = name.split('-').nth(1).context("a file has no job")?;
         let counters = feeds.entry(job.to_owned()).or_default();
         for line in str::from_utf8(&contents)?.lines() {
-            let row = serde_json::from_str::<Value>(line)?["after"].take();
+            let message: Value = serde_json::from_str(line)?;
+            let (row, id) = (&message["after"], message["after"]["id"].to_string());
             let value = row["n"].as_u64().context("a message has no counter")?;
-            let last = counters.entry(row["id"].to_string()).or_insert(value);
+            ensure!(counters.contains_key(&id) || message["op"] == "r", "{name} has {row} before its scanned row");
+            let last = counters.entry(id).or_insert(value);
             ensure!(value <= *last + 1, "{name} has {row} after the value {last}");
             *last = value.max(*last);
         }

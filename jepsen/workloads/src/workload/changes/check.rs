@@ -18,6 +18,7 @@ struct Slot {
     before: Option<BTreeSet<u64>>,
     /// The transactions that were acknowledged before the first attempt to create it.
     too_old: BTreeSet<u64>,
+    /// The transactions of the reads that may have moved it, and of the last read. Any other read must be repeated.
     seen: BTreeSet<u64>,
     confirmed: u64,
     is_read_to_end: bool,
@@ -90,7 +91,9 @@ impl Slot {
                 if self.too_old.contains(&token) {
                     return Err(("slot_starts_at_snapshot", format!("{token} is older than its slot")));
                 }
-                self.seen.insert(token);
+                if event.f != "read" {
+                    self.seen.insert(token);
+                }
             }
         }
 
