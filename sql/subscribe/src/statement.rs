@@ -62,9 +62,6 @@ impl<'a> Builder<'a> {
     fn insert(&mut self) -> Result<String, SqlError> {
         let (mut names, mut values) = (Vec::new(), Vec::new());
         for position in self.writable() {
-            if self.changes.iter().any(|change| change.new[position] == Value::Unchanged) {
-                return Err(missing_value(&self.target.columns[position]));
-            }
             names.push(self.name(position));
             values.push(self.parameter(position, |change| &change.new)?);
         }
@@ -194,11 +191,4 @@ impl<'a> Builder<'a> {
     fn name(&self, position: usize) -> String {
         quote_identifier(&self.target.columns[position].name)
     }
-}
-
-fn missing_value(column: &ColumnDescriptor) -> SqlError {
-    let message = format!("the publisher did not send column \"{}\" of an inserted row", column.name);
-    SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-        .detail("An update has moved the row into a row filter, and has left this large value unchanged.")
-        .hint("Set REPLICA IDENTITY FULL on the publisher's table. Copy this row by hand, and skip its transaction.")
 }

@@ -115,8 +115,7 @@ pub type Tuple = Vec<Value>;
 pub enum Value {
     /// NULL.
     Null,
-    /// A large value that an update left unchanged, and that the publisher did not send. An insert has it if a row
-    /// filter has made it from an update.
+    /// A large value that an update left unchanged, and that the publisher did not send.
     Unchanged,
     /// The text form, which is valid UTF-8 without zeros.
     Text(Bytes),
