@@ -49,6 +49,11 @@ async fn check(slots: &Slots, mark: Mark) -> Result<Mark, SqlError> {
 
     let (state, stored) = slots.snapshot().await?;
     if state.resolved >= mark.at {
+        // Callers of `pg_current_wal_lsn()` extend the log even while its job is paused, but they retire no slots.
+        // A failure must not keep the old mark, which would hide a later stall.
+        if let Err(error) = slots.limit_recording(&stored, state.end).await {
+            tracing::debug!(%error, "failed to retire replication slots; will retry");
+        }
         return Ok(now);
     }
     if now.at < mark.at.plus(STALL) {
