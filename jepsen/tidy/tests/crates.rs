@@ -83,6 +83,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "txn",
             "sql-parser",
             "sql-storage",
+            "sql-extensions",
             "sql-catalog",
             "sql-functions",
             "sql-bind",

@@ -89,7 +89,6 @@ pub use resolve::{
 pub use sort_keys::{COLLATED, SORT_KEY, UNCOLLATED, uncollated};
 pub use sql_catalog::string_order::StringOrder;
 pub use sql_extensions::Volatility;
-pub use sql_extensions::pg_trgm::similarity_threshold;
 pub use sql_json::{SQL_JSON, SQL_JSON_STABLE, SQL_JSON_TABLE};
 pub use system_columns::{CTID_OF, SAMPLE_OF, SAMPLE_SHARE, XMIN_OF};
 pub use text_search::{Configuration, concatenated_tsvector};

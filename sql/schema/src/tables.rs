@@ -15,6 +15,7 @@ pub(crate) mod partition_parts;
 pub(crate) mod retype;
 pub(crate) mod sequence;
 pub(crate) mod statistics;
+pub(crate) mod streamed;
 pub(crate) mod trigger;
 pub(crate) mod trigger_clauses;
 pub(crate) mod truncate;

@@ -5,7 +5,7 @@ mod posting_list;
 
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::SessionView;
-use sql_functions::similarity_threshold;
+use sql_extensions::pg_trgm::similarity_threshold;
 use sql_plan::physical::{Bound, Path};
 use sql_storage::{TermKind, TermRange};
 use sql_types::Datum;

@@ -15,7 +15,7 @@ use crate::indexes::storage_parameters::{self, Target};
 use crate::names::{exists_already, target_schema};
 use crate::objects::row_id::set_row_id_key;
 use crate::objects::temporary::place_object;
-use crate::tables::alter::tuning::check_new_partition;
+use crate::tables::streamed::check_new_partition;
 use crate::tables::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::tables::foreign_key::put_foreign_key;
 use crate::tables::inheritance::{check_parent, check_persistence, invalid_object};

@@ -74,7 +74,7 @@ async fn attach(
     let attached = acyclic_tree(ddl, parent, &table)?;
     check_persistence(&catalog, parent, &table, "attach")?;
     for part in catalog.with_partitions(table.id) {
-        super::tuning::check_new_partition(parent, part, &catalog)?;
+        crate::tables::streamed::check_new_partition(parent, part, &catalog)?;
     }
 
     let narrowed = default_tree(&catalog, parent.id);

@@ -2,7 +2,7 @@
 
 use sql_bind::dml::find_column;
 use sql_bind::normalize;
-use sql_catalog::{CaptureScope, Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
+use sql_catalog::{Catalog, ColumnDescriptor, IndexDescriptor, Table, TableDescriptor};
 use sql_context::activity::Activity;
 use sql_error::{SqlError, code};
 use sql_parser::{TableChange, TuningChange};
@@ -12,6 +12,7 @@ use sqlparser::ast::{AlterTableOperation, Ident};
 
 use crate::indexes::storage_parameters::{self, Target};
 use crate::tables::build::{set_compression, storage_letter};
+use crate::tables::streamed::has_changefeed;
 
 /// The table with a changed hint on one of its columns.
 pub(super) fn with_tuned_column(
@@ -62,28 +63,6 @@ pub(super) fn with_persistence(
         return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     Ok(TableDescriptor { is_unlogged, ..table.descriptor().clone() })
-}
-
-/// Refuses an unlogged partition below a table that a changefeed streams, because its changes are not recorded.
-pub(crate) fn check_new_partition(
-    parent: &Table,
-    partition: &TableDescriptor,
-    catalog: &Catalog,
-) -> Result<(), SqlError> {
-    if partition.is_unlogged && has_changefeed(parent, catalog) {
-        let message = format!(
-            "cannot add unlogged partition \"{}\" because a changefeed streams \"{}\"",
-            partition.name, parent.name
-        );
-        return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-    }
-    Ok(())
-}
-
-fn has_changefeed(table: &Table, catalog: &Catalog) -> bool {
-    let lineage = Vec::from_iter(catalog.partition_ancestors(table).iter().map(|own| own.id).chain([table.id]));
-    let mut captures = catalog.databases().flat_map(|database| &database.captures);
-    captures.any(|own| matches!(&own.scope, CaptureScope::Tables(ids) if lineage.iter().any(|id| ids.contains(id))))
 }
 
 /// Applies `SET (…)`, `RESET (…)` or `SET STATISTICS` to an index.
