@@ -26,6 +26,7 @@ fn records() {
         variants!(Entry: Rows(Rows::default()), Truncate(Truncate::default()), Message(LogicalMessage::default())),
     );
     fields! { golden:
+        Frame { entry: Some(Entry::Rows(Rows::default())) }
         Head {
             database: 1, node: 1, record: blob(), streams: vec![Stream::default()], bytes: 1,
             origin: Some(Origin::default()), was_prepared: true, sealed_at: Some(txn::Timestamp::new(1, 2)),
