@@ -59,7 +59,9 @@ def subscriber(nodes: Cluster, version: int, port: int) -> None:
             with load() as pgbench:
                 time.sleep(2)
                 nodes.restart_next()
-                while pgbench.poll() is None:
+                is_running = True
+                while is_running:
+                    is_running = pgbench.poll() is None
                     assert len(set(query(target, BALANCES)[0])) == 1, "the subscriber shows a part of a transaction"
 
         until("equal tables", lambda: contents(source) == contents(target))

@@ -8,10 +8,11 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from consumers import new_database, until
+from consumers import contents, new_database, until
 from migration_servers import Cluster, cluster, connect, postgresql, postgresql_programs, query
 
 PROGRAMS = postgresql_programs(15)
@@ -72,12 +73,20 @@ def watch(process: subprocess.Popen[bytes]) -> list[float]:
     return delays
 
 
-def probe(address: str, seconds: int) -> None:
-    """Commits 20 messages a second with their times."""
+def probe(address: str, seconds: int) -> int:
+    """Commits up to 25 messages a second with their times, and returns their number."""
+    end, count = time.monotonic() + seconds, 0
     with connect(address) as db:
-        for _ in range(20 * seconds):
+        while time.monotonic() < end:
             db.execute("SELECT pg_logical_emit_message(true, 'bench', %s::text)", [f"probe={time.time()}"])
+            count += 1
             time.sleep(0.04)
+    return count
+
+
+def await_cleanup(address: str) -> None:
+    """After the last slot, the sequencer deletes the records. That must not slow the next run."""
+    until("the sequencer's end", lambda: not any({"CHANGE LOG", "running"} <= set(row) for row in query(address, "SHOW JOBS")))
 
 
 def publishing(nodes: Cluster, seconds: int) -> None:
@@ -88,18 +97,17 @@ def publishing(nodes: Cluster, seconds: int) -> None:
         query(address, "SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
         recorded.append(load(address, seconds) / plain[-1])
         query(address, "SELECT pg_drop_replication_slot('idle')")
-        time.sleep(5)
+        await_cleanup(address)
 
-        with consumer(address) as process:
+        with consumer(address) as process, ThreadPoolExecutor() as threads:
             arrived = watch(process)
-            prober = threading.Thread(target=probe, args=(address, seconds))
-            prober.start()
+            sent = threads.submit(probe, address, seconds)
             consumed.append(load(address, seconds) / plain[-1])
-            prober.join()
+            sent.result()
             await_confirmation(address)
-        assert len(arrived) == 20 * seconds, f"only {len(arrived)} probes arrived"
+        assert len(arrived) == sent.result(), f"only {len(arrived)} of {sent.result()} probes arrived"
         delays += arrived
-        time.sleep(5)
+        await_cleanup(address)
 
     print(f"TPC-B without a slot: {spread(plain)} a second")
     print(f"with an unread slot: {spread(recorded)} of that; with a consumer: {spread(consumed)}")
@@ -143,14 +151,14 @@ def subscribing(nodes: Cluster, port: int, seconds: int) -> None:
         start = time.monotonic()
         await_confirmation(source)
         behind.append(time.monotonic() - start)
+    assert contents(source) == contents(target), "the subscriber differs"
     print(f"PostgreSQL's peak is {peak:.0f} a second. At {spread(rates)}, the subscriber ends {spread(behind)} s behind")
     query(target, "DROP SUBSCRIPTION s")
 
 
 def await_confirmation(address: str) -> None:
     end = query(address, "SELECT pg_current_wal_lsn()::text")[0][0]
-    while query(address, SLOT_LAG.format(end))[0][0] > 0:
-        time.sleep(0.1)
+    until("a confirmation", lambda: query(address, SLOT_LAG.format(end))[0][0] <= 0)
 
 
 def large_transaction(nodes: Cluster, port: int, megabytes: int) -> None:
@@ -161,14 +169,15 @@ def large_transaction(nodes: Cluster, port: int, megabytes: int) -> None:
     query(target, f"CREATE SUBSCRIPTION s CONNECTION '{source}' PUBLICATION everything WITH (copy_data = false)")
 
     with consumer(target) as process:
-        watch(process)
-        start = time.monotonic()
+        counter = subprocess.Popen(["wc", "-c"], stdin=process.stdout, stdout=subprocess.PIPE)
         query(source, f"INSERT INTO t SELECT n, repeat(md5(n::text), 32) FROM generate_series(1, {megabytes << 10}) n")
+        start = time.monotonic()
         await_confirmation(source)
         applied = time.monotonic() - start
         await_confirmation(target)
         sent = time.monotonic() - start - applied
 
+    assert int(counter.communicate()[0]) > megabytes << 20, "the consumer lacks rows"
     assert query(target, "SELECT count(*) FROM t") == [(megabytes << 10,)]
     status = [Path(f"/proc/{node.pid}/status").read_text() for node in nodes.processes.values()]
     peak = max(int(re.findall(r"VmHWM:\s*(\d+)", text)[0]) for text in status) >> 10

@@ -52,6 +52,12 @@ pub(super) async fn run(cluster: &SimCluster, options: &RunOptions) {
 /// Both consumers must catch up once all faults are healed, and again after faults of their own.
 pub(super) async fn check(cluster: &SimCluster) {
     catch_up(cluster).await;
+    // The watch passes over errors and NULL, so its query must be shown to work.
+    match run_anywhere(&*cluster.database_named("replica"), SURPLUS).await {
+        Ok(rows) if rows == [[Some("0".to_owned())]] => {}
+        other => cluster.monitor().report("applied_once", &format!("the subscriber's final surplus is {other:?}")),
+    }
+
     match obstruct(cluster).await {
         Ok(()) => catch_up(cluster).await,
         Err(failure) => cluster.monitor().report("liveness", &failure.to_string()),

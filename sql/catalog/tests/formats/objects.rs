@@ -177,7 +177,8 @@ fn subscription(golden: &mut Golden) -> SubscriptionDescriptor {
         publications: vec!["all".into()],
         slot_name: Some("slot".into()),
         is_enabled: true,
-        options: golden.json("SubscriptionOptions", SubscriptionOptions { stop_lsn: Some(1), ..SubscriptionOptions::default() }),
+        options: golden
+            .json("SubscriptionOptions", SubscriptionOptions { stop_lsn: Some(1), ..SubscriptionOptions::default() }),
         comment: comment(),
     };
     golden.json("SubscriptionDescriptor", subscription)

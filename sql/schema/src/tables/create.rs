@@ -15,11 +15,11 @@ use crate::indexes::storage_parameters::{self, Target};
 use crate::names::{exists_already, target_schema};
 use crate::objects::row_id::set_row_id_key;
 use crate::objects::temporary::place_object;
-use crate::tables::streamed::check_new_partition;
 use crate::tables::build::{TableBuilder, blank_table, name_of_column, table_builder};
 use crate::tables::foreign_key::put_foreign_key;
 use crate::tables::inheritance::{check_parent, check_persistence, invalid_object};
 use crate::tables::partition_bound;
+use crate::tables::streamed::check_new_partition;
 
 pub(crate) async fn create_table(
     ddl: &mut Ddl<'_>,
