@@ -75,7 +75,9 @@ fn a_statement_that_fails_or_is_retried_consumes_nothing() {
         );
         let overtake = async {
             let waits = "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
-            while run(&mut b, waits).await.expect(waits).is_empty() {
+            // These nodes cannot ask each other for their sessions.
+            let mut observer = session(&one).await;
+            while run(&mut observer, waits).await.expect(waits).is_empty() {
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             }
             run_all(&mut b, &["UPDATE sink SET n = 10", "SELECT pg_advisory_unlock(1)"]).await;
