@@ -91,6 +91,21 @@ class Migration:
         assert process.returncode in (0, -signal.SIGKILL), f"the command has exited with {process.returncode}"
         print("Killed the command." if process.returncode else "The command was too quick to be killed.")
 
+    def interrupt_at(self, side: str, condition: str, *flags: str) -> bool:
+        """Closes the command's output and interrupts it, as a lost terminal would. Returns whether it has succeeded."""
+        with self.start(*flags) as process:
+            try:
+                self.await_row(process, side, condition)
+                assert process.stdout
+                process.stdout.close()
+                process.send_signal(signal.SIGHUP)
+                status = process.wait(COMMAND_SECONDS)
+            finally:
+                process.kill()
+        assert status >= 0, f"the command has died of signal {-status}"
+        print("The command was too quick to be interrupted." if status == 0 else "Interrupted the command.")
+        return status == 0
+
     def restart_node_at(self, side: str, condition: str, *flags: str) -> None:
         """The command must complete without being run again."""
         process = self.start(*flags)
@@ -200,6 +215,12 @@ def check_switches(migration: Migration, load: Load) -> None:
         load.await_writes(new)
         print(f"Clients saw writes pause for {load.pause(old, new, started):.1f} s on the way to the {new}.")
         load.require_all_writes()
+
+    for old, new in directions:
+        has_switched = migration.interrupt_at(old, FENCED, ACTIONS[new], "--verify-all")
+        load.await_writes(new if has_switched else old)
+        migration.run(ACTIONS[new])
+        load.await_writes(new)
 
     for old, new in directions:
         migration.kill_at(old, FENCED, ACTIONS[new])

@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use sql_upstream::{quote_identifier, quote_literal};
 
+use crate::output::report;
 use crate::progress::{counted, listed};
 use crate::server::{Endpoint, Server};
 use crate::session::{printable, sqlstate};
@@ -36,11 +37,11 @@ struct Report {
 impl Report {
     fn obstacle(&mut self, problem: &str, remedy: &str) {
         self.obstacles += 1;
-        println!("obstacle: {}\n  remedy: {}", printable(problem), printable(remedy));
+        report!("obstacle: {}\n  remedy: {}", printable(problem), printable(remedy));
     }
 
     fn warning(&self, problem: &str, remedy: &str) {
-        println!("warning: {}\n  remedy: {}", printable(problem), printable(remedy));
+        report!("warning: {}\n  remedy: {}", printable(problem), printable(remedy));
     }
 }
 
@@ -88,7 +89,7 @@ pub(crate) async fn run(source: &mut Server, nearest: &mut Server, to: &Endpoint
     if report.obstacles > 0 {
         bail!("the check has found {}", counted(report.obstacles, "obstacle"));
     }
-    println!("The check has found no obstacle.");
+    report!("The check has found no obstacle.");
 
     let defaults = defaults(source, nearest, to.address.database(), &roles, is_superuser).await?;
     Ok(Plan { locale, definitions: roles.definitions.into_iter().chain(defaults).chain(schema).collect() })

@@ -8,7 +8,9 @@ use clap::Args;
 use tokio::time::{Instant, sleep};
 use topology::parse_duration;
 
+use crate::output::{remark, report};
 use crate::address::Address;
+use crate::interrupt::Interrupt;
 use crate::migration::Migration;
 use crate::server::{Endpoint, Server, Side};
 use crate::session::is_transient;
@@ -82,9 +84,19 @@ impl Migrate {
     /// When there is an obstacle or a difference, the action does not fit the state, or a server stays unavailable.
     pub async fn run(&self) -> Result<()> {
         ensure!(self.max_pause >= Duration::from_millis(100), "--max-pause must be at least 100ms");
+
+        let interrupt = Interrupt::default();
+        tokio::select! {
+            biased;
+            result = interrupt.listen(), if self.action.switch_over || self.action.fall_back => result,
+            result = self.retry(&interrupt) => result,
+        }
+    }
+
+    async fn retry(&self, interrupt: &Interrupt) -> Result<()> {
         let from = endpoint(Side::Source, &self.from, self.advertise_from.as_deref())?;
         let to = endpoint(Side::Target, &self.to, self.advertise_to.as_deref())?;
-        let mut run = Run { arguments: self, from, to, has_connected: false, switch_failure: None };
+        let mut run = Run { arguments: self, interrupt, from, to, has_connected: false, switch_failure: None };
 
         let mut failures = 0;
         loop {
@@ -102,7 +114,7 @@ impl Migrate {
             if failures > FAILURES_MAX {
                 return Err(error.context("giving up; run the same command again to resume"));
             }
-            eprintln!("Trying again after an error: {error:#}");
+            remark!("Trying again after an error: {error:#}");
             sleep(BACKOFF_STEP * (failures - 1)).await;
         }
     }
@@ -124,6 +136,7 @@ enum Attempt {
 /// What outlives the connections of one attempt.
 struct Run<'a> {
     arguments: &'a Migrate,
+    interrupt: &'a Interrupt,
     from: Endpoint,
     to: Endpoint,
     /// Until then, a failure to connect is a mistake in a URL rather than an outage.
@@ -156,7 +169,7 @@ impl Run<'_> {
         let state = match State::load(&mut source.session).await? {
             Some(state) if state.step == Step::Finished => {
                 ensure!(action.finish, "this migration has finished, and the source is retired");
-                println!("The migration has finished already.");
+                report!("The migration has finished already.");
                 return Ok(Attempt::Done);
             }
             Some(state) if state.step != Step::Schema => state,
@@ -190,7 +203,7 @@ impl Run<'_> {
         let primary = migration.state.primary;
         if action.finish {
             cutover::finish(migration).await?;
-            println!(
+            report!(
                 "Finished. The {primary} accepts writes. The {} gets no more changes, and stays fenced.",
                 primary.other()
             );
@@ -201,7 +214,7 @@ impl Run<'_> {
         if action.switch_over || action.fall_back {
             let wanted = if action.switch_over { Side::Target } else { Side::Source };
             if primary != wanted
-                && let Err(error) = cutover::exchange(migration, self.arguments.verify_all).await
+                && let Err(error) = cutover::exchange(migration, self.arguments.verify_all, self.interrupt).await
             {
                 // Past the decision, the next attempt completes the switch.
                 if is_transient(&error) || migration.state.step != Step::Switching {
@@ -211,7 +224,7 @@ impl Run<'_> {
                 return Ok(Attempt::MustUndo);
             }
             let address = &migration.primary.endpoint.address;
-            println!("The {wanted} accepts writes, and the {} follows it. Use {address}.", wanted.other());
+            report!("The {wanted} accepts writes, and the {} follows it. Use {address}.", wanted.other());
             return Ok(Attempt::Done);
         }
 
@@ -223,7 +236,7 @@ impl Run<'_> {
         }
         verify::while_running(migration).await?;
         let next = if primary == Side::Source { "--switch-over" } else { "--finish, or --fall-back" };
-        println!("The {} keeps following the {primary}. Next: {next}.", primary.other());
+        report!("The {} keeps following the {primary}. Next: {next}.", primary.other());
         Ok(Attempt::Done)
     }
 
@@ -265,7 +278,7 @@ impl Run<'_> {
                     target.lock().await?;
                 }
                 setup::load(&mut target, &state.id, &plan.definitions).await?;
-                println!("Created the roles and the schema in {}.", self.to.address);
+                report!("Created the roles and the schema in {}.", self.to.address);
                 state
             }
         };
@@ -281,6 +294,6 @@ async fn abandon(source: &mut Server, has_state: bool) -> Result<Attempt> {
     if has_state {
         source.session.execute("DROP SCHEMA meridian_migration CASCADE").await?;
     }
-    println!("The source has no migration.");
+    report!("The source has no migration.");
     Ok(Attempt::Done)
 }

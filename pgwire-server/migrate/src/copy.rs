@@ -7,6 +7,7 @@ use anyhow::Result;
 use indicatif::HumanCount;
 use tokio::time::sleep;
 
+use crate::output::report;
 use crate::inventory::{self, Size};
 use crate::migration::Migration;
 use crate::progress::{Bar, Progress, counted};
@@ -28,7 +29,7 @@ pub(crate) async fn run(migration: &mut Migration) -> Result<()> {
     if !replication::has_subscription(target, &name).await? {
         // An interrupted CREATE SUBSCRIPTION can leave its slot behind.
         replication::drop_slot(source, &name).await?;
-        println!("Creating a slot, which waits for the source's running transactions.");
+        report!("Creating a slot, which waits for the source's running transactions.");
         replication::subscribe(target, source, &name, "copy_data = true").await?;
     }
 
@@ -42,7 +43,7 @@ pub(crate) async fn run(migration: &mut Migration) -> Result<()> {
     drop(progress);
 
     target.session.execute("ANALYZE").await?;
-    println!("Copied {}.", counted(tables.len(), "table"));
+    report!("Copied {}.", counted(tables.len(), "table"));
     migration.advance(Step::Follow).await
 }
 

@@ -13,6 +13,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use tokio::time::{Instant, timeout};
 
+use crate::output::report;
+use crate::interrupt::Interrupt;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
 use crate::mutation::{self, Mutant};
@@ -26,7 +28,7 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(120);
 const VERIFICATION_BUDGET: Duration = Duration::from_secs(1);
 
 /// Makes the standby the primary. After an error, the caller must reconnect and [`recover`].
-pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> Result<()> {
+pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool, interrupt: &Interrupt) -> Result<()> {
     match migration.state.verification {
         Verification::Equal => {}
         Verification::NotRun => bail!("the data has not been verified: run meridian migrate without an action first"),
@@ -40,17 +42,18 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
 
     migration.forget_verified_tables().await?;
     migration.advance(Step::Switching).await?;
-    let mut sequences = prepare(migration, &tables).await?;
+    let mut sequences = interrupt.cancels(prepare(migration, &tables)).await?;
     let fingerprint = inventory::fingerprint(&mut migration.standby.session).await?;
     let files = inventory::files(&mut migration.standby.session).await?;
-    let caught_up = timeout(CATCH_UP_LIMIT, replication::catch_up(migration)).await;
+    let caught_up = timeout(CATCH_UP_LIMIT, interrupt.cancels(replication::catch_up(migration))).await;
     caught_up.map_err(|_| anyhow!("the standby lags too much for --max-pause: try again under less load"))??;
 
     let started = Instant::now();
     let limit = migration.max_pause;
     let mut activity = "";
     let budget = (!verifies_all).then_some(VERIFICATION_BUDGET.min(limit / 4));
-    let Ok(result) = timeout(limit, pause(migration, &tables, &mut sequences, budget, &mut activity)).await else {
+    let paused = interrupt.cancels(pause(migration, &tables, &mut sequences, budget, &mut activity));
+    let Ok(result) = timeout(limit, paused).await else {
         bail!("--max-pause of {limit:?} ran out while {activity}");
     };
     let compared = result?;
@@ -61,7 +64,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool) -> R
     migration.state.files = files;
     migration.advance(Step::Admitting).await?;
     admit(migration).await?;
-    println!(
+    report!(
         "Writes paused for {:.1} s, in which {compared} of {} tables were compared again.",
         started.elapsed().as_secs_f64(),
         tables.len()
@@ -81,7 +84,7 @@ pub(crate) async fn recover(migration: &mut Migration) -> Result<()> {
             replication::remove(&mut migration.standby, &mut migration.primary, &name).await?;
             replication::set_enabled(&mut migration.standby, &name, true).await?;
             migration.advance(Step::Follow).await?;
-            println!("Undid an unfinished switch. The {} accepts writes.", migration.primary.side());
+            report!("Undid an unfinished switch. The {} accepts writes.", migration.primary.side());
         }
         Step::Admitting => {
             admit(migration).await?;

@@ -13,6 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use sql_upstream::quote_identifier;
 use tokio::time::{Instant, sleep};
 
+use crate::output::remark;
 use crate::inventory;
 use crate::progress::listed;
 use crate::server::Server;
@@ -108,7 +109,7 @@ pub(crate) async fn remove(server: &mut Server) -> Result<()> {
     for table in inventory::relations(&mut server.session, HAS_TRIGGER).await? {
         match alter_table(&mut server.session, &table, &format!("DROP TRIGGER meridian_migration ON {table}")).await {
             Err(error) if sqlstate(&error) == "55P03" => {
-                eprintln!("Leaving a harmless trigger for the next run: {error:#}")
+                remark!("Leaving a harmless trigger for the next run: {error:#}")
             }
             result => result?,
         }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::time::Instant;
 
+use crate::output::{remark, report};
+
 const TICK: Duration = Duration::from_millis(200);
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 /// Lists in messages are cut off after this many items.
@@ -35,7 +37,7 @@ impl Progress {
         if !std::io::stderr().is_terminal() {
             if self.last_line.elapsed() >= LINE_INTERVAL {
                 self.last_line = Instant::now();
-                eprintln!("{}", Vec::from_iter(bars.into_iter().map(|bar| bar.message)).join("; "));
+                remark!("{}", Vec::from_iter(bars.into_iter().map(|bar| bar.message)).join("; "));
             }
             return;
         }
@@ -59,7 +61,7 @@ impl Progress {
 
     /// Prints a result without disturbing the bars.
     pub fn print(&self, text: &str) {
-        self.display.suspend(|| println!("{text}"));
+        self.display.suspend(|| report!("{text}"));
     }
 }
 

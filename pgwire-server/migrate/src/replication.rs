@@ -10,6 +10,7 @@ use indicatif::HumanBytes;
 use sql_upstream::quote_literal;
 use tokio::time::{Instant, sleep};
 
+use crate::output::remark;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
 use crate::progress::{Bar, Progress};
@@ -155,7 +156,7 @@ pub(crate) async fn catch_up(migration: &mut Migration) -> Result<()> {
         if started.elapsed() <= migration.max_pause / 2 {
             return Ok(());
         }
-        eprintln!("The {} is {:.1} s behind.", migration.standby.side(), started.elapsed().as_secs_f64());
+        remark!("The {} is {:.1} s behind.", migration.standby.side(), started.elapsed().as_secs_f64());
     }
 }
 

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 
+use crate::output::report;
 use crate::server::{Endpoint, Server, Side};
 use crate::state::{State, Step, Verification};
 use crate::{copy, inventory, replication};
@@ -10,16 +11,16 @@ pub(crate) async fn print(source: &mut Server, to: &Endpoint) -> Result<()> {
     let state = State::load(&mut source.session).await?.context("the source has no migration")?;
     let (primary, standby) = (state.primary, state.primary.other());
     match state.step {
-        Step::Schema => println!("The target's schema is being created."),
-        Step::Copy | Step::Follow => println!("The {primary} accepts writes, and the {standby} follows it."),
+        Step::Schema => report!("The target's schema is being created."),
+        Step::Copy | Step::Follow => report!("The {primary} accepts writes, and the {standby} follows it."),
         Step::Aligning => {
-            println!("The target is stopped briefly for verification. If that command has died, run it again now.");
+            report!("The target is stopped briefly for verification. If that command has died, run it again now.");
         }
         Step::Switching | Step::Admitting => {
-            println!("A switch is under way, and writes may be paused. If its command has died, run it again now.");
+            report!("A switch is under way, and writes may be paused. If its command has died, run it again now.");
         }
-        Step::Finishing => println!("The migration is being finished."),
-        Step::Finished => println!("The migration has finished, and the source is retired."),
+        Step::Finishing => report!("The migration is being finished."),
+        Step::Finished => report!("The migration has finished, and the source is retired."),
     }
     if !matches!(state.step, Step::Copy | Step::Follow) {
         return Ok(());
@@ -30,21 +31,21 @@ pub(crate) async fn print(source: &mut Server, to: &Endpoint) -> Result<()> {
     state.require_own_target(&mut target).await?;
     if state.step == Step::Copy {
         if !replication::has_subscription(&mut target, &name).await? {
-            println!("The copy has not started.");
+            report!("The copy has not started.");
             return Ok(());
         }
         let sizes = inventory::sizes(&mut source.session).await?;
         for bar in copy::bars(&mut target, &name, &sizes).await?.unwrap_or_default() {
-            println!("{}.", bar.message);
+            report!("{}.", bar.message);
         }
     }
 
     let (publisher, subscriber) = if primary == Side::Source { (source, &mut target) } else { (&mut target, source) };
     match state.verification {
-        Verification::NotRun => println!("The data has not been verified."),
-        Verification::Equal => println!("Verification has found no difference."),
-        Verification::Different => println!("Verification has found a difference."),
+        Verification::NotRun => report!("The data has not been verified."),
+        Verification::Equal => report!("Verification has found no difference."),
+        Verification::Different => report!("Verification has found a difference."),
     }
-    println!("{}.", replication::health(publisher, subscriber, &name).await?);
+    report!("{}.", replication::health(publisher, subscriber, &name).await?);
     state.require_unchanged(publisher).await
 }

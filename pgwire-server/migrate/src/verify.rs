@@ -13,6 +13,7 @@ use anyhow::{Result, bail};
 use sql_upstream::quote_literal;
 use tokio::time::Instant;
 
+use crate::output::report;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
 use crate::progress::{Bar, Progress, counted, listed};
@@ -63,7 +64,7 @@ pub(crate) async fn while_running(migration: &mut Migration) -> Result<()> {
     migration.require_unchanged().await?;
     migration.forget_verified_tables().await?;
     record(migration, Verification::Equal).await?;
-    println!("Verified {}: the source and the target are equal.", counted(total, "table"));
+    report!("Verified {}: the source and the target are equal.", counted(total, "table"));
     Ok(())
 }
 
