@@ -64,6 +64,7 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
     let mut copied = 0;
     let mut follows_keyword = false;
     let mut is_about_connection = false;
+    let mut is_about_changefeed = false;
     // A secret is being assembled from several strings.
     let mut is_assembling = false;
     for (at, token) in tokens.iter().enumerate() {
@@ -81,10 +82,12 @@ fn redact_tokens(text: &str) -> Cow<'_, str> {
         }
 
         is_about_connection |= lexemes.spelling(at) == "external" && lexemes.spelling(at + 1) == "connection";
+        is_about_changefeed |= lexemes.spelling(at) == "changefeed";
         follows_keyword = match &token.token {
             _ if is_about_connection && lexemes.spelling(at) == "as" => true,
             _ if at >= 2 && lexemes.spelling(at) == "connection" && lexemes.spelling(at - 2) == "subscription" => true,
             Token::Word(word) if ends_with_keyword(&word.value) => true,
+            Token::Word(word) if is_about_changefeed && resembles_auth_header(&word.value) => true,
             _ => follows_keyword && matches!(lexemes.spelling(at), "=" | "=>" | ":=" | "(" | "to"),
         };
     }
@@ -106,6 +109,12 @@ fn keyword_ends(lower: &str) -> impl Iterator<Item = usize> {
 fn ends_with_keyword(name: &str) -> bool {
     let lower = name.to_ascii_lowercase();
     KEYWORDS.iter().any(|keyword| lower.ends_with(keyword))
+}
+
+/// A changefeed's statement is valid SQL with any option names, so a misspelled one reaches the log.
+fn resembles_auth_header(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    ["auth", "header", "token"].iter().any(|part| lower.contains(part))
 }
 
 /// The first string of CREATE or ALTER ROLE, which may follow a misspelled PASSWORD.

@@ -25,6 +25,7 @@ fn no_prefix_of_a_statement_shows_its_secret() {
         "ALTER EXTERNAL\nCONNECTION c 'zzz'",
         "DO $$ BEGIN ALTER EXTERNAL CONNECTION c AS 'zzz'; END $$",
         "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/in?token=zzz' WITH webhook_auth_header = 'Bearer zzz'",
+        "CREATE CHANGEFEED FOR t INTO 'external://hook' WITH webhook_auth_heder = 'zzz', webhook_header = 'zzz'",
         "CREATE CHANGEFEED FOR t INTO 'webhook-https://host/hooks/zzz'",
         "CREATE CHANGEFEED FOR t INTO 'webhook-https:/ann:zzz@host/in?token=zzz'",
         "CREATE SUBSCRIPTION s CONNECTION 'postgresql:/ann:zzz@host/db' PUBLICATION p",
