@@ -71,18 +71,16 @@ fn a_statement_that_fails_or_is_retried_consumes_nothing() {
         run_all(&mut b, &["SELECT pg_advisory_lock(1)"]).await;
         let consume = format!(
             "DO $$ DECLARE seen bigint := (SELECT n FROM sink) + {count}; BEGIN
-             PERFORM pg_advisory_xact_lock(1); UPDATE sink SET n = seen + {count}; END $$"
+             PERFORM pg_advisory_xact_lock(2); PERFORM pg_advisory_xact_lock(1); UPDATE sink SET n = seen + {count}; END $$"
         );
         let overtake = async {
-            let waits = "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND NOT granted";
-            // These nodes cannot ask each other for their sessions.
-            let mut observer = session(&one).await;
-            while run(&mut observer, waits).await.expect(waits).is_empty() {
+            let has_read = "SELECT WHERE NOT pg_try_advisory_xact_lock(2)";
+            while run(&mut b, has_read).await.expect(has_read).is_empty() {
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             }
             run_all(&mut b, &["UPDATE sink SET n = 10", "SELECT pg_advisory_unlock(1)"]).await;
         };
-        tokio::join!(run(&mut a, &consume), overtake).0.expect("the statement is retried");
+        tokio::join!(async { run(&mut a, &consume).await.expect("the statement is retried") }, overtake);
 
         assert_holds(&mut b, "SELECT n = 12 FROM sink").await;
         assert!(changes(&mut b, "peek", "NULL").await.is_empty());
