@@ -8,10 +8,10 @@ use clap::Args;
 use tokio::time::{Instant, sleep};
 use topology::parse_duration;
 
-use crate::output::{remark, report};
 use crate::address::Address;
 use crate::interrupt::Interrupt;
 use crate::migration::Migration;
+use crate::output::{remark, report};
 use crate::server::{Endpoint, Server, Side};
 use crate::session::is_transient;
 use crate::state::{self, State, Step};

@@ -7,9 +7,9 @@ use anyhow::Result;
 use indicatif::HumanCount;
 use tokio::time::sleep;
 
-use crate::output::report;
 use crate::inventory::{self, Size};
 use crate::migration::Migration;
+use crate::output::report;
 use crate::progress::{Bar, Progress, counted};
 use crate::replication;
 use crate::server::Server;

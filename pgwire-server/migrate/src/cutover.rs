@@ -13,11 +13,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use tokio::time::{Instant, timeout};
 
-use crate::output::report;
 use crate::interrupt::Interrupt;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
 use crate::mutation::{self, Mutant};
+use crate::output::report;
 use crate::sequences::Sequences;
 use crate::server::Side;
 use crate::state::{Step, Verification};

@@ -13,8 +13,8 @@ use anyhow::{Context, Result, bail, ensure};
 use sql_upstream::quote_identifier;
 use tokio::time::{Instant, sleep};
 
-use crate::output::remark;
 use crate::inventory;
+use crate::output::remark;
 use crate::progress::listed;
 use crate::server::Server;
 use crate::session::{Session, printable, sqlstate};

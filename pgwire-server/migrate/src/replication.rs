@@ -10,9 +10,9 @@ use indicatif::HumanBytes;
 use sql_upstream::quote_literal;
 use tokio::time::{Instant, sleep};
 
-use crate::output::remark;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
+use crate::output::remark;
 use crate::progress::{Bar, Progress};
 use crate::server::Server;
 use crate::session::{printable, sqlstate};

@@ -13,9 +13,9 @@ use anyhow::{Result, bail};
 use sql_upstream::quote_literal;
 use tokio::time::Instant;
 
-use crate::output::report;
 use crate::inventory::{self, Table};
 use crate::migration::Migration;
+use crate::output::report;
 use crate::progress::{Bar, Progress, counted, listed};
 use crate::server::Side;
 use crate::session::sqlstate;

@@ -156,8 +156,8 @@ pub struct Execution<'p> {
     object_counts: Option<Box<sql_pg_catalog::ObjectCounts>>,
     /// The results of each function that has read a system view.
     view_results: view_functions::ViewResults,
-    /// The values of each [`sql_bind::tree::Effect::SessionOnce`] that has been called, by its column.
-    session_results: BTreeMap<ColumnId, Arc<Vec<Datum>>>,
+    /// The results of the calls that a rescan does not repeat, by column. A built-in set function has its arguments here.
+    first_calls: BTreeMap<ColumnId, Arc<Vec<Datum>>>,
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.
@@ -201,7 +201,7 @@ impl<'p> Execution<'p> {
             sequence_row: None,
             object_counts: None,
             view_results: Default::default(),
-            session_results: BTreeMap::new(),
+            first_calls: BTreeMap::new(),
             assignment: None,
             flow_failures: BTreeMap::new(),
             statistics: running.profile.clone().map(|profile| Recorder::new(profile, plan.id)),

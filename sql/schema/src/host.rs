@@ -106,6 +106,9 @@ pub trait Host: Send + Sync {
     /// A setting's value, as SHOW prints it.
     fn show_setting(&self, name: &str) -> Result<String, SqlError>;
 
+    /// Gives a custom setting the empty value, unless the session has that setting already.
+    fn define_setting(&mut self, name: &str) -> Result<(), SqlError>;
+
     /// Begins a scope with another role or other settings, until [`Host::leave`] or a rollback.
     fn enter(&mut self, run_as: RunAs<'_>) -> Result<(), SqlError>;
 

@@ -57,7 +57,7 @@ pub(crate) fn applies_to_jobs(name: &str) -> bool {
 
 /// Changes the stored settings of a role, database or routine. The current user must be allowed to SET them.
 pub(crate) fn change_settings(
-    ddl: &Ddl<'_>,
+    ddl: &mut Ddl<'_>,
     kept: &mut Vec<(String, String)>,
     change: &SettingChange,
 ) -> Result<(), SqlError> {
@@ -88,6 +88,10 @@ pub(crate) fn change_settings(
     }
     if name.contains('.') && sql_context::settings::definition(&name).is_none() {
         catalog.require_on_built_in(&ddl.strict_roles(), &BuiltIn::parameter(&name), Privileges::SET)?;
+        // As in PostgreSQL, the session knows the name from now on.
+        if sql_context::share::refuse_in_session(&name).is_ok() {
+            ddl.host.define_setting(&name)?;
+        }
     }
     value.iter().filter(|_| !names_user(&name)).try_for_each(|value| Settings::default().put(&name, value))?;
     let at = kept.iter().position(|(own, _)| *own == name).map_or(kept.len()..kept.len(), |at| at..at + 1);

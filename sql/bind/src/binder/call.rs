@@ -138,7 +138,11 @@ impl Binder<'_> {
             NodeKind::Call(call) if let Callee::Routine(routine) = call.callee => (call, self.exprs.routine(routine)?),
             _ => return Err(SqlError::internal("CALL names no procedure")),
         };
-        let args = self.in_clause(Clause::Plain("CALL arguments"), |binder| binder.arguments(tree, &tree[id].args))?;
+
+        // The arguments of OUT parameters are never evaluated, so an error in a constant must wait for the execution.
+        let args = self.in_clause(Clause::Plain("CALL arguments"), |binder| {
+            binder.where_reached(false, |binder| binder.arguments(tree, &tree[id].args))
+        })?;
         let args = named_arguments(call, args);
 
         let chosen = choose(&routine.name, vec![routine.clone()], &args, false, self.context)?;

@@ -12,7 +12,7 @@ use crate::errors::Result;
 use crate::expressions::aggregate::CallKind;
 use crate::expressions::columns::Output;
 use crate::expressions::json_record::reads_json_records;
-use crate::tree::{Effect, Expr, Node, Op, Rel};
+use crate::tree::{Expr, Node, Rel};
 
 impl Binder<'_> {
     /// The rows of a range entry's calls. A row that one returns is taken apart into columns.
@@ -24,14 +24,10 @@ impl Binder<'_> {
 
         let mut calls = Vec::new();
         for (index, node) in nodes.iter().enumerate() {
-            let mut call = self.table_call(tree, *node, definitions(range, index))?;
-            if let Op::Effect(Effect::Session(function)) = call.op
-                && function.returns_set()
-                && !call.uses(|_| true)
-            {
-                call.op = Op::Effect(Effect::SessionOnce(function));
-            }
-            calls.push((self.new_column(call.ty.clone()), call));
+            let call = self.table_call(tree, *node, definitions(range, index))?;
+            let id = self.new_column(call.ty.clone());
+            self.exprs.columns[id].is_called_once = call.is_volatile() && !call.uses(|_| true);
+            calls.push((id, call));
         }
 
         // The range entry has the names of the columns that are no fields.

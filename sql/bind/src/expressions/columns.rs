@@ -24,12 +24,15 @@ pub struct ColumnInfo {
     pub(crate) past_read: Option<Arc<RelationRead>>,
     /// Whether it holds a row's `xmin`, which is a hash.
     pub(crate) is_xmin: bool,
+    /// Whether it holds the results of a volatile call in FROM that uses no column. As in PostgreSQL, a rescan does not
+    /// repeat the call.
+    pub is_called_once: bool,
 }
 
 impl From<Type> for ColumnInfo {
     /// Of a plan that is made without a binder.
     fn from(ty: Type) -> Self {
-        ColumnInfo { ty, origin: None, depth: 0, refusal: None, past_read: None, is_xmin: false }
+        ColumnInfo { ty, origin: None, depth: 0, refusal: None, past_read: None, is_xmin: false, is_called_once: false }
     }
 }
 

@@ -62,8 +62,6 @@ pub enum Effect {
     QueryToXml,
     /// A function that the session executes.
     Session(sql_catalog::pg_catalog::SessionFunction),
-    /// One in FROM that returns a set, with arguments that use no column. As in PostgreSQL, a rescan does not call it again.
-    SessionOnce(sql_catalog::pg_catalog::SessionFunction),
 }
 
 impl Effect {

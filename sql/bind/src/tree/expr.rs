@@ -299,7 +299,7 @@ impl Op {
             Op::Effect(Effect::CurrentPolicy | Effect::Transaction(super::TransactionFunction::Snapshot)) => {
                 Traits::WAITS
             }
-            Op::Effect(Effect::Session(_) | Effect::SessionOnce(_) | Effect::QueryToXml) => {
+            Op::Effect(Effect::Session(_) | Effect::QueryToXml) => {
                 Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS | Traits::SEES_WRITES
             }
             Op::Effect(_) => Traits::VOLATILE | Traits::EFFECTS | Traits::WAITS,
@@ -420,7 +420,7 @@ impl Expr {
         match &self.op {
             Op::Call(function) => function.returns_set(),
             Op::Routine(call) => call.routine.returns_set,
-            Op::Effect(Effect::Session(function) | Effect::SessionOnce(function)) => function.returns_set(),
+            Op::Effect(Effect::Session(function)) => function.returns_set(),
             _ => false,
         }
     }

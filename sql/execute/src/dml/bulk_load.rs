@@ -104,26 +104,45 @@ impl BulkLoad {
         running: &Running,
         rules: &Rules,
         at: usize,
-        Duplicate(value): Duplicate,
+        duplicate: Duplicate,
     ) -> Result<SqlError, SqlError> {
-        let (table, transaction) = (&*rules.table, &running.transaction);
-        let in_primary = if at == 0 { Some(Duplicate(value.clone())) } else { self.indexes[0].flush(running).await? };
-        if let Some(Duplicate(row)) = in_primary {
-            // The two rows may have overwritten each other's large values, which the message does not show.
-            let row = decode_present(table, &row, |_| true)?;
+        let table = &*rules.table;
+        let in_primary =
+            if at == 0 { Some(Duplicate(duplicate.0.clone())) } else { self.indexes[0].flush(running).await? };
+        if let Some(duplicate) = in_primary {
+            let row = duplicate_row(running, table, &table.primary, duplicate).await?;
             return Ok(unique_violation(table, &table.primary, &row, running.functions()));
         }
 
         self.large_values.flush(running).await?;
-        let key = row_key_of_entry(table, &value);
-        let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
-        let found = transaction.get_within(std::slice::from_ref(&key), options, usize::MAX).await?.pop().flatten();
-        let value = found.ok_or_else(|| SqlError::internal("a loaded entry has no row"))?;
-
-        let mut row = ValueLoader::new(transaction).decode_indexed(table, KeyValue { key, value }).await?;
+        let index = &table.indexes[at - 1];
+        let mut row = duplicate_row(running, table, index, duplicate).await?;
         rules.compute_virtual(running, &mut row).await?;
-        Ok(unique_violation(table, &table.indexes[at - 1], &row, running.functions()))
+        Ok(unique_violation(table, index, &row, running.functions()))
     }
+}
+
+/// The row of a duplicate entry, without the values of index expressions. REQUIRES: the row of a secondary index's entry
+/// has been written.
+///
+/// # Errors
+/// Those of any read.
+pub async fn duplicate_row(
+    running: &Running,
+    table: &Table,
+    index: &IndexDescriptor,
+    Duplicate(value): Duplicate,
+) -> Result<Row, SqlError> {
+    if index.index_id == table.primary.index_id {
+        // The two rows may have overwritten each other's large values, which a key does not include.
+        return decode_present(table, &value, |_| true);
+    }
+
+    let (transaction, key) = (&running.transaction, row_key_of_entry(table, &value));
+    let options = GetOptions { kind: ReadKind::Unverified, ..GetOptions::default() };
+    let found = transaction.get_within(std::slice::from_ref(&key), options, usize::MAX).await?.pop().flatten();
+    let value = found.ok_or_else(|| SqlError::internal("a loaded entry has no row"))?;
+    ValueLoader::new(transaction).decode_indexed(table, KeyValue { key, value }).await
 }
 
 async fn last_key(transaction: &Transaction, span: ScanRequest) -> Result<Bytes, SqlError> {

@@ -28,12 +28,7 @@ fn for_caller(error: SqlError, catalog: &Catalog, caller: &EnabledRoles) -> SqlE
 }
 
 /// `(a, b)=(1, x)` for the columns in these positions, if the current user may read all of them.
-pub(super) fn key(
-    table: &Table,
-    positions: &[usize],
-    values: &[Datum],
-    context: FunctionContext<'_>,
-) -> Option<String> {
+pub fn key(table: &Table, positions: &[usize], values: &[Datum], context: FunctionContext<'_>) -> Option<String> {
     let roles = context.catalog.enabled_in(context.session);
     if roles.is_subject_to_policies(table) || roles.require_on_columns(table, positions, Privileges::SELECT).is_err() {
         return None;

@@ -46,7 +46,7 @@ pub(super) async fn functions<'p>(
 ) -> Result<Opened<'p>> {
     let mut columns = Vec::with_capacity(calls.len());
     for (id, call) in calls {
-        let mut rest = None;
+        let (mut rest, first_call) = (None, run.first_calls.get(id).cloned());
         let rows: Rows = match &call.op {
             Op::Call(function) if let Some(function) = function.reads_view() => {
                 let args = run.eval_all(&call.args).await?;
@@ -59,21 +59,21 @@ pub(super) async fn functions<'p>(
                 Box::new(rows.into_elements().into_iter().map(Ok))
             }
             Op::Call(function) if function.returns_set() => {
-                let args = run.eval_all(&call.args).await?;
+                // Its rows may be too many to cache, so they are computed again.
+                let args = match first_call {
+                    Some(args) => args,
+                    None => Arc::new(run.eval_all(&call.args).await?),
+                };
+                if run.plan.columns[*id].is_called_once {
+                    run.first_calls.insert(*id, args.clone());
+                }
                 function.rows(run.running.with_current_settings().functions(), &args)?
             }
+            _ if let Some(values) = first_call.clone() => cached_rows(values),
             Op::Effect(Effect::Session(function)) if function.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
-                Box::new(run.invoke(|| Invocation::Session(*function, args.to_vec())).await?.into_iter().map(Ok))
-            }
-            Op::Effect(Effect::SessionOnce(function)) => {
-                if !run.session_results.contains_key(id) {
-                    let args = run.eval_all(&call.args).await?;
-                    let values = run.invoke(|| Invocation::Session(*function, args.to_vec())).await?;
-                    run.session_results.insert(*id, Arc::new(values));
-                }
-                let values = run.session_results[id].clone();
-                Box::new((0..values.len()).map(move |index| Ok(values[index].clone())))
+                let values = run.invoke(|| Invocation::Session(*function, args.to_vec())).await?;
+                result_rows(*id, values, run)
             }
             Op::Routine(routine) if call.returns_set() => {
                 let args = run.eval_all(&call.args).await?;
@@ -81,14 +81,33 @@ pub(super) async fn functions<'p>(
                     rest = Some(LazyCall { routine: routine.clone(), args, continuation: Continuation::default() });
                     Box::new(std::iter::empty())
                 } else {
-                    Box::new(run.call_routine(routine, &args).await?.into_iter().map(Ok))
+                    let values = run.call_routine(routine, &args).await?;
+                    result_rows(*id, values, run)
                 }
             }
-            _ => Box::new(std::iter::once(run.eval(call).await)),
+            _ => match run.eval(call).await {
+                Ok(value) => result_rows(*id, vec![value], run),
+                error => Box::new(std::iter::once(error)),
+            },
         };
         columns.push((*id, rows.fuse(), rest));
     }
     Ok(Box::new(Functions { columns, number, count: 0 }))
+}
+
+/// The rows of a call's results, which are cached if a rescan must not repeat the call.
+fn result_rows(id: ColumnId, values: Vec<Datum>, run: &mut Execution<'_>) -> Rows {
+    if !run.plan.columns[id].is_called_once {
+        return Box::new(values.into_iter().map(Ok));
+    }
+
+    let values = Arc::new(values);
+    run.first_calls.insert(id, values.clone());
+    cached_rows(values)
+}
+
+fn cached_rows(values: Arc<Vec<Datum>>) -> Rows {
+    Box::new((0..values.len()).map(move |index| Ok(values[index].clone())))
 }
 
 /// Whether a function computes only the requested rows. As in PostgreSQL, only a SQL function in a select list can.

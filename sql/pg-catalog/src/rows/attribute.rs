@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SEQUENCE_COLUMNS, SystemTable};
-use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity};
+use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity, Table};
 use sql_context::{PostgresVersion, Row};
 use sql_types::{Datum, PgType, Type, to_text};
 
@@ -147,7 +147,17 @@ pub(super) fn pg_attribute(table: &SystemTable, context: &Context, selection: &S
     rows.finish().into_iter().chain(dropped(table, context, selection)).collect()
 }
 
-/// A row for each number that a table's columns leave out: pg_dump wants none missing.
+/// `relnatts`: the highest number of a listed or dropped column. Before cluster version 6, row IDs were numbered among the
+/// columns. A replaced one looks like a dropped column, so only the listed columns of such a table count.
+pub(super) fn last_attribute_number(context: &Context, table: &Table) -> u32 {
+    let counts = |id: &u32| match table.column_by_id(*id) {
+        Some(column) => context.catalog.lists_column(table, column),
+        None => table.named_at_version.is_some(),
+    };
+    (1..table.next_column_id).rfind(counts).unwrap_or(0)
+}
+
+/// A row for each number that the columns of a table or a composite type leave out: pg_dump wants none missing.
 fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(
         table,
@@ -156,14 +166,18 @@ fn dropped(table: &SystemTable, context: &Context, selection: &Selection) -> Vec
     if table.since >= PostgresVersion::V18 {
         rows = rows.with_fixed(table, [("attstattarget", Datum::Null)]);
     }
+    let mut add = |relation: u32, id: u32| {
+        let name = text(format!("........pg.dropped.{id}........"));
+        rows.push([oid(relation), name, int2(id as usize), Datum::Int4(-1), char('i'), char('p'), TRUE, TRUE]);
+    };
+
     for user in selection.tables(context) {
-        let last = listed_columns(context, user).map(|column| column.id).max().unwrap_or(0);
-        for id in (1..last)
+        (1..=last_attribute_number(context, user))
             .filter(|id| user.column_by_id(*id).is_none_or(|column| !context.catalog.lists_column(user, column)))
-        {
-            let name = text(format!("........pg.dropped.{id}........"));
-            rows.push([oid(user.id), name, int2(id as usize), Datum::Int4(-1), char('i'), char('p'), TRUE, TRUE]);
-        }
+            .for_each(|id| add(user.id, id));
+    }
+    for ty in context.composites() {
+        ty.dropped_attributes.iter().for_each(|attribute| add(ty.relation_id(), attribute.id));
     }
     rows.finish()
 }

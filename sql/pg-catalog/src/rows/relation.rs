@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_catalog::pg_catalog::context::{index_columns, listed_columns, shown_columns, shown_indexes, system_schema_id};
+use sql_catalog::pg_catalog::context::{index_columns, shown_columns, shown_indexes, system_schema_id};
 use sql_catalog::pg_catalog::{Context, SystemTable, file_node};
 use sql_catalog::{ColumnDescriptor, ForeignKeyDescriptor, SUPERUSER_OID, Table};
 use sql_context::{PostgresVersion, Row};
 use sql_types::Datum;
 
+use super::attribute::last_attribute_number;
 use super::roles::acl_of;
 use super::{
     FALSE, FIRST_MULTIXACT_ID, FIRST_TRANSACTION_ID, Rows, TRUE, char, int2, int4, oid, option_list, optional, text,
@@ -216,7 +217,7 @@ fn classes<'c>(context: &'c Context, selection: &Selection) -> Vec<Class<'c>> {
         owner: ty.owner,
         access_method: 0,
         kind: 'c',
-        columns: ty.attributes().len(),
+        columns: ty.attributes().len() + ty.dropped_attributes.len(),
         ..Class::default()
     }));
     classes
@@ -248,7 +249,7 @@ fn user_table<'c>(context: &Context, table: &'c Table) -> Class<'c> {
         kind: if table.is_partitioned() { 'p' } else { table.kind().code() },
         is_partition: table.is_partition(),
         has_children: context.catalog.has_children(table.id),
-        columns: listed_columns(context, table).map(|column| column.id as usize).max().unwrap_or(0),
+        columns: last_attribute_number(context, table) as usize,
         checks: match context.session.settings.postgres_version() {
             PostgresVersion::V15 => table.checks.len() + table.listed_not_nulls(PostgresVersion::V15).len(),
             _ => table.checks.len(),

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::RunAs;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_execute::codec::index_entries_as;
+use sql_execute::dml::bulk_load::duplicate_row;
+use sql_execute::dml::error_detail;
 use sql_execute::dml::foreign_key::verify_foreign_key;
+use sql_execute::dml::rules::Rules;
 use sql_execute::large_values::ValueLoad;
 use sql_execute::regional::first_duplicate;
-use sql_execute::{Actor, IndexLoad, Running};
+use sql_execute::{Actor, Duplicate, IndexLoad, Running};
 use sql_types::Datum;
 
 use crate::change::plan::ChangePlan;
@@ -27,7 +30,11 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), S
     }
 
     for plan in plans {
-        change_rows(ddl, plan).await?;
+        // An index is built as its table's owner, who may see keys that the current user may not.
+        change_rows(ddl, plan).await.map_err(|error| match error.code {
+            code::UNIQUE_VIOLATION => error_detail::redaction_for(ddl.context())(error),
+            _ => error,
+        })?;
     }
     for (table, key) in &foreign_keys {
         verify_foreign_key(&ddl.running(Arc::from([])), table, key, None).await?;
@@ -101,13 +108,13 @@ impl<'a> Loader<'a> {
     }
 
     async fn put(&mut self, row: &[Datum]) -> Result<(), SqlError> {
-        for (index, load) in &mut self.loads {
+        for (at, (index, load)) in self.loads.iter_mut().enumerate() {
             for mut entry in index_entries_as(self.table, index, row, self.running.jsonb_form(self.table))? {
                 if index.index_id == self.table.primary.index_id {
                     self.large_values.take_from(self.running, self.table, &mut entry).await?;
                 }
-                if load.put(self.running, &entry).await?.is_some() {
-                    return Err(duplicate_error(index));
+                if let Some(duplicate) = load.put(self.running, &entry).await? {
+                    return Err(Box::pin(self.violation(at, duplicate)).await?);
                 }
             }
         }
@@ -116,14 +123,43 @@ impl<'a> Loader<'a> {
 
     async fn finish(mut self) -> Result<(), SqlError> {
         self.large_values.flush(self.running).await?;
-        for (index, mut load) in self.loads {
-            if load.flush(self.running).await?.is_some()
-                || first_duplicate(self.running, self.table, index).await?.is_some()
-            {
-                return Err(duplicate_error(index));
+        for (at, (index, load)) in self.loads.iter_mut().enumerate() {
+            let duplicate = match load.flush(self.running).await? {
+                None => first_duplicate(self.running, self.table, index).await?.map(|entry| Duplicate(entry.value)),
+                found => found,
+            };
+            if let Some(duplicate) = duplicate {
+                return Err(Box::pin(self.violation(at, duplicate)).await?);
             }
         }
         verify_exclusions(self.running, self.table, &mut Pages::new(self.running, self.table, &self.table.primary))
             .await
+    }
+
+    /// The error for a duplicate in the index at this position, with the key if the current user may read it.
+    async fn violation(&mut self, at: usize, mut duplicate: Duplicate) -> Result<SqlError, SqlError> {
+        let (running, table, mut index) = (self.running, self.table, self.loads[at].0);
+
+        // A rewrite may not have written the row yet.
+        self.large_values.flush(running).await?;
+        if at > 0
+            && self.loads[0].0.index_id == table.primary.index_id
+            && let Some(in_primary) = self.loads[0].1.flush(running).await?
+        {
+            (index, duplicate) = (&table.primary, in_primary);
+        }
+
+        let mut row = duplicate_row(running, table, index, duplicate).await?;
+        let positions = table.declared_positions(index);
+        if positions.iter().any(|position| table.columns[*position].is_virtual()) {
+            Rules::bind(table, running.functions())?.compute_virtual(running, &mut row).await?;
+        }
+
+        let values = Vec::from_iter(positions.iter().map(|position| row[*position].clone()));
+        let error = duplicate_error(index).table_in(table.schema_id, &table.name);
+        Ok(match error_detail::key(table, &positions, &values, running.functions()) {
+            Some(key) => error.detail(format!("Key {key} is duplicated.")),
+            None => error,
+        })
     }
 }

@@ -133,7 +133,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
 }
 
 pub(crate) fn apply_options(
-    ddl: &Ddl<'_>,
+    ddl: &mut Ddl<'_>,
     routine: &mut RoutineDescriptor,
     options: &[RoutineOption],
 ) -> Result<(), SqlError> {

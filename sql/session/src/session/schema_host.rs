@@ -96,6 +96,11 @@ impl Host for SchemaHost<'_> {
         Ok(self.session.settings.show(name)?.to_string())
     }
 
+    fn define_setting(&mut self, name: &str) -> Result<(), SqlError> {
+        let Session { settings, parameter_changes, .. } = &mut *self.session;
+        if settings.show(name).is_ok() { Ok(()) } else { settings.set(name, None, false, parameter_changes) }
+    }
+
     fn enter(&mut self, run_as: RunAs<'_>) -> Result<(), SqlError> {
         self.scopes.push(self.session.settings.enter(run_as, None)?);
         Ok(())

@@ -116,7 +116,7 @@ impl Printer<'_, '_> {
             Op::Effect(Effect::QueryToXml) => call("query_to_xml"),
             Op::Effect(Effect::NextIdentity) => call("nextval"),
             Op::Effect(Effect::Size(function)) => call(function.name()),
-            Op::Effect(Effect::Session(function) | Effect::SessionOnce(function)) => call(function.name()),
+            Op::Effect(Effect::Session(function)) => call(function.name()),
             Op::Effect(Effect::Statistic(function)) => call(function.name()),
             Op::Effect(Effect::Transaction(function)) => call(function.name()),
             Op::Effect(Effect::Advisory(advisory)) => call(&advisory.name()),
