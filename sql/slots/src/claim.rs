@@ -31,6 +31,14 @@ impl Claim {
         self.lease.slot()
     }
 
+    /// Tests what the last write under this claim has found.
+    ///
+    /// # Errors
+    /// 55000 if the slot is lost, and 55006 if another session has taken it over.
+    pub fn check(&self) -> Result<(), SqlError> {
+        self.lease.check()
+    }
+
     /// Stores that the consumer no longer needs the transactions that commit below a position. A slot never moves back.
     ///
     /// # Errors

@@ -74,7 +74,7 @@ impl Session {
     /// See [`sql_slots::Slots::claim`].
     pub(in crate::session) async fn claim_slot(&mut self, name: &str) -> Result<Arc<Claim>, SqlError> {
         if let Some(claim) = self.temporary_slots.0.get(name) {
-            return Ok(claim.clone());
+            return claim.check().map(|()| claim.clone());
         }
 
         let pid = self.activity.backend_pid.cast_signed();
