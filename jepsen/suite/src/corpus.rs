@@ -48,7 +48,7 @@ pub async fn run_files(arguments: &CorpusArguments) -> Result<()> {
             println!("{error}");
             failures += 1;
         };
-        let ran = run_file(server, arguments.port, &database, file, report).await;
+        let ran = run_file(server, arguments.port, &[], &database, file, report).await;
         let dropped = admin.batch_execute(&format!("DROP DATABASE {database}")).await;
         println!("{}: ran {} records on {server}", file.display(), ran?);
         dropped?;
@@ -60,13 +60,13 @@ pub async fn run_files(arguments: &CorpusArguments) -> Result<()> {
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "corpus").await?;
-    let theirs = run_selected("postgresql", postgres.port(), |file| !needs_postgres_18(file)).await?;
+    let theirs = run_selected("postgresql", postgres.port(), &[], |file| !needs_postgres_18(file)).await?;
     postgres.stop().await;
 
     let newer = match postgres18::find() {
         Some(bin) => {
             let postgres = Server::start(&bin, &cluster.config().directory.join("corpus18"), 0).await?;
-            run_selected("postgresql", postgres.port(), needs_postgres_18).await?
+            run_selected("postgresql", postgres.port(), &[], needs_postgres_18).await?
         }
         None => {
             println!("SKIPPED the files pg18-*.slt on PostgreSQL: {}", postgres18::MISSING);
@@ -74,7 +74,7 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
         }
     };
 
-    let ours = run("meridian", cluster.node(1).ports().sql).await?;
+    let ours = run("meridian", cluster.node(1).ports().sql, &[]).await?;
     Ok(format!("records pass: {theirs} on postgresql 15, {newer} on postgresql 18, {ours} on meridian"))
 }
 
@@ -83,19 +83,21 @@ pub(super) fn needs_postgres_18(file: &Path) -> bool {
 }
 
 /// Runs the whole corpus on the fresh server at a loopback port, and returns the number of records that passed.
-/// `server` is its label in `onlyif` and `skipif` lines: `meridian` or `postgresql`.
+/// `server` is its label in `onlyif` and `skipif` lines: `meridian` or `postgresql`. `disabled` are the shortcuts that
+/// are off on the server, but not in this process.
 ///
 /// # Errors
 /// With every record that failed.
-pub async fn run(server: &str, port: u16) -> Result<usize> {
-    run_selected(server, port, |_| true).await
+pub async fn run(server: &str, port: u16, disabled: &[Shortcut]) -> Result<usize> {
+    run_selected(server, port, disabled, |_| true).await
 }
 
-async fn run_selected(server: &str, port: u16, selects: fn(&Path) -> bool) -> Result<usize> {
+async fn run_selected(server: &str, port: u16, disabled: &[Shortcut], selects: fn(&Path) -> bool) -> Result<usize> {
     let mut count = 0;
     let mut failures = Vec::new();
     for (number, file) in files_in("../sql/tests/corpus")?.iter().filter(|file| selects(file)).enumerate() {
-        let ran = run_file(server, port, &format!("corpus_{number}"), file, |error| failures.push(error)).await;
+        let ran =
+            run_file(server, port, disabled, &format!("corpus_{number}"), file, |error| failures.push(error)).await;
         count += ran.with_context(|| format!("{} on {server}", file.display()))?;
     }
 
@@ -107,12 +109,14 @@ async fn run_selected(server: &str, port: u16, selects: fn(&Path) -> bool) -> Re
 async fn run_file(
     server: &str,
     port: u16,
+    disabled: &[Shortcut],
     database: &str,
     file: &Path,
     mut fails: impl FnMut(String),
 ) -> Result<usize> {
     connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
     let mut session = FileSession::connect(server, port, database).await?;
+    disabled.iter().for_each(|shortcut| session.note_disabled(*shortcut));
 
     let mut count = 0;
     for record in sqllogictest::parse_file(file)? {
@@ -152,11 +156,17 @@ impl FileSession {
             Box::new(move || std::future::ready(Ok(connection.take().expect("a file uses one connection"))));
         let mut runner = Runner::new(connector);
         runner.add_label(server);
-        // A record that asserts a shortcut's saving is marked `skipif NAME=off`.
+
+        let mut session = Self { client, runner };
         for shortcut in Shortcut::ALL.iter().filter(|shortcut| !shortcut.is_enabled()) {
-            runner.add_label(&format!("{}=off", shortcut.name()));
+            session.note_disabled(*shortcut);
         }
-        Ok(Self { client, runner })
+        Ok(session)
+    }
+
+    /// Skips the records that assert a shortcut's effect, which are marked `skipif NAME=off`.
+    fn note_disabled(&mut self, shortcut: Shortcut) {
+        self.runner.add_label(&format!("{}=off", shortcut.name()));
     }
 
     /// Runs a record if it is meant for the server, and describes its failure.

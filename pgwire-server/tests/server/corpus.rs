@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use shortcuts::Shortcut;
 
 use crate::support::{Node, meridian};
 
@@ -11,28 +12,29 @@ const TIMEOUT: Duration = Duration::from_secs(2_400);
 
 #[tokio::test]
 async fn every_record_passes() -> Result<()> {
-    run_with_shortcuts("default").await
+    run_with_shortcuts("default", &[]).await
 }
 
 #[tokio::test]
 async fn every_record_passes_with_shortcuts_forced() -> Result<()> {
-    run_with_shortcuts("forced").await
+    run_with_shortcuts("forced", &[]).await
 }
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn every_record_passes_with_shortcuts_off() -> Result<()> {
     // Some records assert that an index is used.
-    run_with_shortcuts("off,secondary-indexes=default").await
+    let disabled = Vec::from_iter(Shortcut::ALL.iter().copied().filter(|own| *own != Shortcut::SecondaryIndexes));
+    run_with_shortcuts("off,secondary-indexes=default", &disabled).await
 }
 
-async fn run_with_shortcuts(selection: &str) -> Result<()> {
+async fn run_with_shortcuts(selection: &str, disabled: &[Shortcut]) -> Result<()> {
     let data = tempfile::tempdir()?;
     let mut command = meridian();
     command.env(shortcuts::VARIABLE, selection);
     let node = Node::launch(command, data.path(), &["start-single-node", "--insecure"])?.ready().await?;
 
-    let corpus = jepsen_suite::corpus::run("meridian", node.sql_port);
+    let corpus = jepsen_suite::corpus::run("meridian", node.sql_port, disabled);
     let records = tokio::time::timeout(TIMEOUT, corpus).await.context("the corpus timed out")??;
     assert!(records > 0, "the corpus is empty");
     println!("{records} records passed");
