@@ -30,17 +30,14 @@ enum Assigned {
 
 impl Assignments {
     /// Also returns the values, cast to their columns' types. `old` are the columns of the existing row.
-    ///
-    /// Adds the columns that the clause reads to `read`. As in PostgreSQL, assigning to a part of a column does not count.
     pub(super) fn bind(
         tree: &Tree,
         list: &[def::SetClause],
         written: &Written,
         old: &[ColumnId],
-        read: &mut Columns,
         binder: &mut Binder<'_>,
     ) -> Result<(Assignments, Vec<Expr>), SqlError> {
-        let mut set = SetClause { tree, written, old, read, items: Vec::new() };
+        let mut set = SetClause { tree, written, old, items: Vec::new() };
         binder.in_clause(Clause::Row("UPDATE"), |binder| list.iter().try_for_each(|item| set.add(item, binder)))?;
         let (assigned, values) = set.items.into_iter().unzip();
         let assignments = Assignments(assigned);
@@ -103,7 +100,6 @@ struct SetClause<'a> {
     tree: &'a Tree,
     written: &'a Written,
     old: &'a [ColumnId],
-    read: &'a mut Columns,
     items: Vec<(Assigned, Expr)>,
 }
 
@@ -125,9 +121,7 @@ impl SetClause<'_> {
         binder: &mut Binder<'_>,
     ) -> Result<(), SqlError> {
         if part.is_whole() {
-            let value = new_value(self.tree, value, self.written, position, binder)?;
-            self.read.extend(value.columns());
-            self.items.push((Assigned::Column(position), value));
+            self.items.push((Assigned::Column(position), new_value(self.tree, value, self.written, position, binder)?));
             return Ok(());
         }
 
@@ -138,8 +132,7 @@ impl SetClause<'_> {
         let column = &self.written.table().columns[position];
         let value = part.bind(self.tree, value, binder)?;
         refuse_generated_update(column)?;
-        let after = part.assign(self.tree, [before, value], column, self.read, binder)?;
-        self.items.push((Assigned::Parts(position), after));
+        self.items.push((Assigned::Parts(position), part.assign(self.tree, [before, value], column, binder)?));
         Ok(())
     }
 
@@ -156,10 +149,7 @@ impl SetClause<'_> {
         let positions = Vec::from_iter(targets.iter().map(|(position, _)| *position));
         let columns = Vec::from_iter(positions.iter().map(|position| &self.written.table().columns[*position]));
         columns.iter().try_for_each(|column| refuse_generated_update(column))?;
-
-        let row = binder.assigned_row(self.tree, query, &columns)?;
-        self.read.extend(row.columns());
-        self.items.push((Assigned::Columns(positions), row));
+        self.items.push((Assigned::Columns(positions), binder.assigned_row(self.tree, query, &columns)?));
         Ok(())
     }
 }
@@ -214,17 +204,14 @@ impl Part {
         binder.expression(tree, value.ok_or_else(refusal)?)
     }
 
-    /// The column's value after the assignment, given its value before. Adds the columns of the assigned value and of the
-    /// subscripts to `read`.
+    /// The column's value after the assignment, given its value before.
     pub fn assign(
         self,
         tree: &Tree,
         [before, value]: [Expr; 2],
         column: &ColumnDescriptor,
-        read: &mut Columns,
         binder: &mut Binder<'_>,
     ) -> Result<Expr, SqlError> {
-        read.extend(value.columns());
         let (Part::Subscripts(mut id) | Part::Field(mut id)) = self else { return binder.exprs.assign(value, column) };
 
         // The nodes lead from the part to the column.
@@ -236,7 +223,6 @@ impl Part {
                 (NodeKind::Subscripts(subscripts), _) => {
                     let ty = tree[container].ty.base.is_array().then_some(PgType::Int4);
                     let values = binder.settled(tree, &tree[id].args[1..], ty)?;
-                    read.extend(values.iter().flat_map(Expr::columns));
                     path.push(Step::Subscripts(Bracket::list(subscripts, values)));
                 }
                 _ => {}

@@ -72,14 +72,17 @@ pub(super) fn bind(
     }
 
     let conditions = binder.conditions(tree, write.filter, Clause::Row("WHERE"))?;
-    let mut used: Columns = conditions.iter().flat_map(Expr::columns).collect();
     let (assignments, values) =
-        Assignments::bind(tree, set.unwrap_or_default(), &target.written, &target.row.columns, &mut used, binder)?;
+        Assignments::bind(tree, set.unwrap_or_default(), &target.written, &target.row.columns, binder)?;
     let returning = BoundReturning::bind(tree, write, &target, binder)?;
     let mut change = Box::new(BoundChange::bind_checked(&target.written, set.map(|_| assignments), binder)?);
 
     let inputs: Columns = conditions.iter().chain(&values).flat_map(Expr::columns).collect();
-    used.extend(binder.discarded_columns.iter().chain(returning.iter().flat_map(|returning| &returning.used)));
+    let used = inputs
+        .union(&binder.discarded_columns)
+        .chain(returning.iter().flat_map(|returning| &returning.used))
+        .copied()
+        .collect();
     let reads = target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row);
     let seen_by = select_if(reads, tree, write);
 

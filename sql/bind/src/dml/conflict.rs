@@ -72,9 +72,9 @@ fn bind_update(
     binder: &mut Binder<'_>,
 ) -> Result<Box<BoundConflictUpdate>, SqlError> {
     let excluded = Target::add(written, excluded, binder)?;
-    let (assignments, values) = Assignments::bind(tree, &clause.assignments, written, &row.columns, used, binder)?;
+    let (assignments, values) = Assignments::bind(tree, &clause.assignments, written, &row.columns, binder)?;
     let conditions = binder.conditions(tree, clause.filter, Clause::Row("WHERE"))?;
-    used.extend(conditions.iter().flat_map(Expr::columns));
+    used.extend(conditions.iter().chain(&values).flat_map(Expr::columns));
     excluded.require_reading(used)?;
 
     let mut change = BoundChange::bind_checked(written, Some(assignments), binder)?;

@@ -22,7 +22,7 @@ use super::target::{Target, loaded, named_relation, select_if, written};
 use crate::binder::{Binder, Query, Source, Written};
 use crate::errors::Result;
 use crate::expressions::columns::Clause;
-use crate::tree::{Columns, Expr, Node, Rel};
+use crate::tree::{Expr, Node, Rel};
 
 impl BoundNewRows {
     /// For input rows with values for the columns at `given`.
@@ -276,7 +276,7 @@ impl Input {
             let earlier = self.positions.iter().position(|earlier| *earlier == position);
             let before = earlier.map(|at| (self.positions.remove(at), self.values.remove(at)).1);
             let before = before.unwrap_or(Expr::constant(Datum::Null, column.full_type()));
-            part.assign(tree, [before, value], column, &mut Columns::new(), binder)?
+            part.assign(tree, [before, value], column, binder)?
         };
         self.values.push(value);
         self.positions.push(position);

@@ -51,8 +51,7 @@ pub(super) fn bind(
     let exprs = clauses.iter().flat_map(|clause| &clause.conditions).chain(values).chain(&on);
     let inputs: Columns = exprs.flat_map(Expr::columns).collect();
     let returned = returning.iter().flat_map(|returning| &returning.used);
-    let read = clauses.iter().flat_map(|clause| &clause.read).chain(&binder.discarded_columns).chain(returned);
-    let used = read.copied().chain(on.iter().flat_map(Expr::columns)).collect();
+    let used = inputs.union(&binder.discarded_columns).chain(returned).copied().collect();
     let reads = target.require_reading(&used)? || returning.as_ref().is_some_and(|own| own.reads_old_row);
     let seen_by = select_if(reads, tree, write);
     check_target(&target, &clauses, returning.as_ref(), binder)?;
@@ -168,8 +167,6 @@ struct When {
     conditions: Vec<Expr>,
     /// The action and its values. `None` for DO NOTHING.
     action: Option<(MergeAction, Vec<Expr>)>,
-    /// The columns whose use counts for privileges and policies.
-    read: Columns,
 }
 
 impl When {
@@ -182,11 +179,10 @@ impl When {
         binder: &mut Binder<'_>,
     ) -> Result<When, SqlError> {
         let conditions = binder.conditions(tree, clause.condition, Clause::Row("MERGE WHEN conditions"))?;
-        let mut read: Columns = conditions.iter().flat_map(Expr::columns).collect();
         let action = match &clause.action {
             None | Some(WriteAction::Merge(_)) => None,
             Some(WriteAction::Update(set)) => {
-                let (assignments, values) = Assignments::bind(tree, set, written, old, &mut read, binder)?;
+                let (assignments, values) = Assignments::bind(tree, set, written, old, binder)?;
                 Some((MergeAction::Change(BoundChange::bind_checked(written, Some(assignments), binder)?), values))
             }
             Some(WriteAction::Delete) => {
@@ -199,7 +195,7 @@ impl When {
                 Some((MergeAction::Insert(new_rows), input.values))
             }
         };
-        Ok(When { has_target: clause.has_target, lacks_source: clause.lacks_source, conditions, action, read })
+        Ok(When { has_target: clause.has_target, lacks_source: clause.lacks_source, conditions, action })
     }
 }
 
@@ -250,7 +246,7 @@ fn choice(clauses: &[When], target_mark: &Expr, source_mark: &Expr) -> Expr {
     let (nothing, mut args, mut actions) = (Expr::constant(Datum::Null, PgType::Int4), Vec::new(), 0..);
     let lacks =
         |side: &Expr, is_lacking| Expr::test(Op::Is(is_lacking), vec![Expr::test(Op::IsNull, vec![side.clone()])]);
-    for When { has_target, lacks_source, conditions, action, .. } in clauses {
+    for When { has_target, lacks_source, conditions, action } in clauses {
         let is_of_kind = vec![lacks(target_mark, !has_target), lacks(source_mark, *lacks_source)];
         args.push(Expr::connect(Op::And, [is_of_kind, conditions.clone()].concat()));
         args.push(action.as_ref().and_then(|_| actions.next()).map_or_else(|| nothing.clone(), number));

@@ -28,7 +28,6 @@ impl<'a> Resolver<'a> {
         if syntax.into.is_some() {
             return fail(code::SYNTAX_ERROR, "SELECT ... INTO is not allowed here");
         }
-        let first_range = RangeId(self.tree.ranges.len());
         let mut select = Select { from: self.from(&syntax.from)?, ..Select::default() };
         self.name_windows(&syntax.named_window)?;
         self.scope().subqueries = Some(Vec::new());
@@ -59,9 +58,6 @@ impl<'a> Resolver<'a> {
             }
             other => return Err(SqlError::unsupported(other)),
         };
-        if self.is_aggregated_by_unused_window(&select, first_range)? {
-            select.group_by.push(Grouping::Keys(Vec::new()));
-        }
 
         let locks = around.iter().flat_map(|query| &query.locks).enumerate();
         let locks = locks.map(|(index, lock)| self.lock(syntax, index, lock)).collect::<Result<_>>()?;

@@ -123,7 +123,8 @@ impl<'a> Resolver<'a> {
 
     /// The outputs have their types, and stand for no node.
     fn inner_query(&mut self, syntax: &'a ast::Query) -> Result<Rows> {
-        let before = self.tree_size();
+        let tree = &self.tree;
+        let before = (tree.nodes.len(), tree.queries.len(), tree.ranges.len(), tree.windows.len());
         let first_annotated = self.annotated.len();
 
         let Rows { id, mut outputs } = self.typed_query(syntax)?;
@@ -139,23 +140,12 @@ impl<'a> Resolver<'a> {
         };
 
         let id = same.id;
-        self.truncate_tree(before);
+        self.tree.nodes.truncate(before.0);
+        self.tree.queries.truncate(before.1);
+        self.tree.ranges.truncate(before.2);
+        self.tree.windows.truncate(before.3);
+        self.positions.retain(|(node, _)| node.0 < before.0);
+        self.exprs.observed.iter_mut().for_each(|observed| _ = observed.coercions.split_off(&NodeId(before.0)));
         Ok(Rows { id, outputs })
-    }
-
-    /// The numbers of nodes, queries, range entries and windows.
-    pub(super) fn tree_size(&self) -> [usize; 4] {
-        let tree = &self.tree;
-        [tree.nodes.len(), tree.queries.len(), tree.ranges.len(), tree.windows.len()]
-    }
-
-    /// Discards the entries that were added since the tree had this size.
-    pub(super) fn truncate_tree(&mut self, [nodes, queries, ranges, windows]: [usize; 4]) {
-        self.tree.nodes.truncate(nodes);
-        self.tree.queries.truncate(queries);
-        self.tree.ranges.truncate(ranges);
-        self.tree.windows.truncate(windows);
-        self.positions.retain(|(node, _)| node.0 < nodes);
-        self.exprs.observed.iter_mut().for_each(|observed| _ = observed.coercions.split_off(&NodeId(nodes)));
     }
 }

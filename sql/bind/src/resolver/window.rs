@@ -1,10 +1,6 @@
 //! Windows, and the WINDOW clause.
 
-use std::collections::BTreeSet;
-
-use sql_catalog::definition::{
-    Frame, FrameBound, FrameExclusion, FrameUnits, NodeId, NodeKind, Part, RangeId, Select, Window, WindowId,
-};
+use sql_catalog::definition::{Frame, FrameBound, FrameExclusion, FrameUnits, Window, WindowId};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 use sqlparser::ast::{self, Expr as Ast};
@@ -12,7 +8,6 @@ use sqlparser::ast::{self, Expr as Ast};
 use super::Resolver;
 use super::subquery::Annotated;
 use crate::errors::{Result, fail};
-use crate::expressions::aggregate::CallKind;
 use crate::expressions::window::WindowOperands;
 use crate::names::normalize;
 use crate::tree::Expr;
@@ -70,80 +65,6 @@ impl<'a> Resolver<'a> {
         let resolved = self.add_window(Some(normalize(name)), syntax)?;
         self.window_named(name)?.resolved = Some(resolved.clone());
         Ok(resolved)
-    }
-
-    /// Whether a SELECT is an aggregate query only because of a window that no call uses. Such a window is not kept in
-    /// the tree. The SELECT's own range entries start at `first_range`.
-    pub(super) fn is_aggregated_by_unused_window(&mut self, select: &Select, first_range: RangeId) -> Result<bool> {
-        let unused = self.scope().windows.iter().filter(|named| named.resolved.is_none());
-        let unused = Vec::from_iter(unused.map(|named| named.syntax));
-        if unused.is_empty() || self.exprs.is_stored_text || !select.group_by.is_empty() || select.having.is_some() {
-            return Ok(false);
-        }
-
-        // PostgreSQL refuses an ungrouped column here, but earlier releases accepted it.
-        let targets = Vec::from_iter(select.targets.iter().map(|target| target.value));
-        if self.has_aggregate(targets.iter().copied(), first_range)
-            || self.reads_own(targets, first_range) == Some(true)
-        {
-            return Ok(false);
-        }
-
-        let (size, scopes, with_items) = (self.tree_size(), self.scopes.len(), self.with_items.len());
-        let subqueries = self.scope().subqueries.take();
-        let mut is_aggregated = false;
-        for syntax in unused {
-            match self.add_window(None, syntax) {
-                Ok((id, _)) => {
-                    let Window { partition_by, order_by, .. } = &self.tree[id];
-                    let keys = partition_by.iter().copied().chain(order_by.iter().map(|key| key.key));
-                    is_aggregated |= self.has_aggregate(keys, first_range);
-                }
-                // Earlier releases accepted an invalid window if it was unused.
-                Err(_) => {
-                    self.require_types()?;
-                    self.scopes.truncate(scopes);
-                    self.with_items.truncate(with_items);
-                    self.scope().is_in_window = false;
-                }
-            }
-        }
-
-        self.truncate_tree(size);
-        self.scope().subqueries = subqueries;
-        Ok(is_aggregated)
-    }
-
-    /// Whether these expressions call an aggregate of the current query. One that reads only outer columns is not.
-    fn has_aggregate(&self, roots: impl Iterator<Item = NodeId>, first_range: RangeId) -> bool {
-        self.nodes_within(roots.collect()).into_iter().any(|id| {
-            let NodeKind::Call(call) = &self.tree[id].kind else { return false };
-            call.over.is_none()
-                && matches!(self.exprs.call_kind(call), CallKind::Aggregate | CallKind::Hypothetical)
-                && self.reads_own(vec![id], first_range).unwrap_or(true)
-        })
-    }
-
-    /// Whether these expressions read a column of the current query. `None` if they read no column at all.
-    fn reads_own(&self, roots: Vec<NodeId>, first_range: RangeId) -> Option<bool> {
-        let is_own_column = |id: NodeId| match &self.tree[id].kind {
-            NodeKind::Column(column) => Some(column.range.0 >= first_range.0),
-            NodeKind::WholeRow(range) | NodeKind::SystemColumn(range, _) => Some(range.0 >= first_range.0),
-            _ => None,
-        };
-        self.nodes_within(roots).into_iter().filter_map(is_own_column).max()
-    }
-
-    /// All nodes of these expressions, except those of their subqueries. A shared node is listed once.
-    fn nodes_within(&self, mut pending: Vec<NodeId>) -> Vec<NodeId> {
-        let mut found = BTreeSet::new();
-        while let Some(id) = pending.pop() {
-            if found.insert(id) {
-                let parts = self.tree.parts_of(Part::Node(id)).into_iter();
-                pending.extend(parts.filter_map(|part| if let Part::Node(id) = part { Some(id) } else { None }));
-            }
-        }
-        Vec::from_iter(found)
     }
 
     fn window_named(&mut self, name: &ast::Ident) -> Result<&mut NamedWindow<'a>> {
