@@ -101,6 +101,9 @@ type Result<T, E = SqlError> = std::result::Result<T, E>;
 /// So many bytes count as much work as one row in one operator.
 const BYTES_A_STEP: usize = 64;
 
+/// The results of the calls that a rescan does not repeat, by column. A built-in set function has its arguments here.
+type FirstCalls = BTreeMap<ColumnId, Arc<Vec<Datum>>>;
+
 /// One run of a plan.
 pub struct Execution<'p> {
     running: &'p Running,
@@ -156,8 +159,7 @@ pub struct Execution<'p> {
     object_counts: Option<Box<sql_pg_catalog::ObjectCounts>>,
     /// The results of each function that has read a system view.
     view_results: view_functions::ViewResults,
-    /// The results of the calls that a rescan does not repeat, by column. A built-in set function has its arguments here.
-    first_calls: BTreeMap<ColumnId, Arc<Vec<Datum>>>,
+    first_calls: FirstCalls,
     /// In a flow: what its one scan is to read.
     assignment: Option<column_scan::Assignment>,
     /// Why distributed operators have run at the gateway instead. After one failure no others are tried.

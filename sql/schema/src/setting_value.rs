@@ -89,7 +89,7 @@ pub(crate) fn change_settings(
     if name.contains('.') && sql_context::settings::definition(&name).is_none() {
         catalog.require_on_built_in(&ddl.strict_roles(), &BuiltIn::parameter(&name), Privileges::SET)?;
         // As in PostgreSQL, the session knows the name from now on.
-        if sql_context::share::refuse_in_session(&name).is_ok() {
+        if value.is_some() && sql_context::share::refuse_in_session(&name).is_ok() {
             ddl.host.define_setting(&name)?;
         }
     }

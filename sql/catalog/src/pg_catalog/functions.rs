@@ -6,9 +6,8 @@ mod lookup;
 mod privilege;
 mod size;
 
-pub use size::file_node;
-
 pub use privilege::has_privilege_on;
+pub use size::file_node;
 
 use sql_error::SqlError;
 use sql_types::identifiers::qualified_name;

@@ -405,9 +405,7 @@ async fn effect_of(running: &crate::Running, effect: Effect, args: &[Datum]) -> 
             return given.await.map(Datum::Bool);
         }
         Effect::Size(function) => return crate::size::call(running, function, args).await,
-        Effect::CurrentPolicy | Effect::Session(_) | Effect::QueryToXml => {
-            unreachable!("the session executes it")
-        }
+        Effect::CurrentPolicy | Effect::Session(_) | Effect::QueryToXml => unreachable!("the session executes it"),
         Effect::ReloadConfig => return request_reload(running),
         Effect::ResetStatements | Effect::ResetCounters => return reset_statistics(running, effect, args).await,
         Effect::NotificationUsage => return Ok(Box::pin(notification_usage(running)).await),

@@ -13,16 +13,21 @@ use sql_types::Datum;
 
 use super::expression::values_of;
 use super::lookup::prefetch_subqueries;
-use super::{Execution, Result, subquery};
+use super::{Execution, FirstCalls, Result, subquery};
 use crate::Running;
 
 /// The number of rows whose subqueries share a batch of lookups.
 const PREFETCHED_ROWS: usize = 256;
 
-/// By subquery ID.
-type Answers = BTreeMap<usize, subquery::Cache>;
+/// The results of one plan that later batches reuse.
+#[derive(Default)]
+struct Answers {
+    /// By subquery ID.
+    subqueries: BTreeMap<usize, subquery::Cache>,
+    first_calls: FirstCalls,
+}
 
-/// The results of uncorrelated subqueries. An operator keeps them between batches, so that each runs once in a statement.
+/// The results of uncorrelated subqueries and calls. An operator keeps them between batches, so that each runs once in a statement.
 #[derive(Default)]
 pub(crate) struct InitPlans(BTreeMap<PlanId, Answers>);
 
@@ -41,7 +46,7 @@ impl InitPlans {
 
         let known = self.0.remove(&plan.id).unwrap_or_default();
         let (rows, known) = execute(plan, running, rows, known).boxed().await?;
-        if !known.is_empty() {
+        if !known.subqueries.is_empty() || !known.first_calls.is_empty() {
             self.0.insert(plan.id, known);
         }
         Ok(rows)
@@ -108,7 +113,7 @@ async fn execute(
 async fn execute_in(mut run: Execution<'_>, mut rows: Vec<Row>, known: Answers) -> Result<(Vec<Row>, Answers)> {
     let plan = run.plan;
     let (computed, leaf) = plan.root.unmapped();
-    run.subqueries = known;
+    (run.subqueries, run.first_calls) = (known.subqueries, known.first_calls);
 
     let prefetches = rows.len() > 1 && plan.traits.has(Traits::SUBQUERY) && Shortcut::LookupBatches.is_taken();
     for position in 0..rows.len() {
@@ -129,5 +134,5 @@ async fn execute_in(mut run: Execution<'_>, mut rows: Vec<Row>, known: Answers) 
     }
 
     run.subqueries.retain(|_, cache| cache.runs_once);
-    Ok((rows, run.subqueries))
+    Ok((rows, Answers { subqueries: run.subqueries, first_calls: run.first_calls }))
 }

@@ -17,7 +17,7 @@ use sql_types::Datum;
 
 use crate::change::plan::ChangePlan;
 use crate::change::scan::{IndexedRows, Pages};
-use crate::change::verify::{duplicate_error, verify_exclusions, verify_rows};
+use crate::change::verify::{UNNAMED_DUPLICATE, duplicate_error, verify_exclusions, verify_rows};
 use crate::context::Ddl;
 
 /// REQUIRES: the transaction has written the plans' targets.
@@ -32,7 +32,10 @@ pub(super) async fn run(ddl: &mut Ddl<'_>, plans: &[ChangePlan]) -> Result<(), S
     for plan in plans {
         // An index is built as its table's owner, who may see keys that the current user may not.
         change_rows(ddl, plan).await.map_err(|error| match error.code {
-            code::UNIQUE_VIOLATION => error_detail::redaction_for(ddl.context())(error),
+            code::UNIQUE_VIOLATION => match error_detail::redaction_for(ddl.context())(error) {
+                redacted if redacted.detail.is_none() => redacted.detail(UNNAMED_DUPLICATE),
+                whole => whole,
+            },
             _ => error,
         })?;
     }

@@ -59,6 +59,9 @@ pub(crate) async fn verify_exclusions_of(
     Ok(())
 }
 
+/// The detail of an error that does not show the key.
+pub(crate) const UNNAMED_DUPLICATE: &str = "Some rows have the same key.";
+
 /// The error for existing rows that violate a new index's constraint.
 pub(crate) fn duplicate_error(index: &IndexDescriptor) -> SqlError {
     let (code, kind) = match index.exclusion {
@@ -67,7 +70,7 @@ pub(crate) fn duplicate_error(index: &IndexDescriptor) -> SqlError {
     };
     SqlError::new(code, format!("could not create {kind} \"{}\"", index.name))
         .constraint(&index.name)
-        .detail("Some rows have the same key.")
+        .detail(UNNAMED_DUPLICATE)
 }
 
 /// Rewords a NOT NULL or CHECK violation for a row that is older than the constraint.
