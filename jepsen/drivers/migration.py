@@ -92,12 +92,13 @@ class Migration:
         print("Killed the command." if process.returncode else "The command was too quick to be killed.")
 
     def interrupt_at(self, side: str, condition: str, *flags: str) -> bool:
-        """Closes the command's output and interrupts it, as a lost terminal would. Returns whether it has succeeded."""
+        """Closes the command's output and interrupts it, as a logout would. Returns whether it has succeeded."""
         with self.start(*flags) as process:
             try:
                 self.await_row(process, side, condition)
                 assert process.stdout
                 process.stdout.close()
+                process.send_signal(signal.SIGTERM)
                 process.send_signal(signal.SIGHUP)
                 status = process.wait(COMMAND_SECONDS)
             finally:

@@ -180,6 +180,10 @@ impl Run<'_> {
             state => self.create_target(&mut source, state).await?,
         };
 
+        if matches!(state.step, Step::Switching | Step::Admitting) {
+            self.interrupt.begin_switch();
+        }
+
         // The application need not wait for a target that may be down.
         if state.step == Step::Switching && state.primary == Side::Source {
             fence::open(&mut source).await?;

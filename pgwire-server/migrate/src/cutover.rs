@@ -40,6 +40,7 @@ pub(crate) async fn exchange(migration: &mut Migration, verifies_all: bool, inte
     fence::require_closable(&mut migration.primary).await?;
     let tables = smallest_first(migration).await?;
 
+    interrupt.begin_switch();
     migration.forget_verified_tables().await?;
     migration.advance(Step::Switching).await?;
     let mut sequences = interrupt.cancels(prepare(migration, &tables)).await?;
