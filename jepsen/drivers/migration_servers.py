@@ -70,8 +70,9 @@ def postgresql(programs: Path, port: int, log: Path, syncs: bool = False) -> Ite
 class Cluster:
     """Three processes on nine ports."""
 
-    def __init__(self, binary: str, first_port: int, directory: Path) -> None:
+    def __init__(self, binary: str, first_port: int, directory: Path, flags: list[str]) -> None:
         self.binary = binary
+        self.flags = flags
         self.ports = [first_port + node for node in range(NODES)]
         self.directory = directory
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -82,7 +83,7 @@ class Cluster:
         addresses = {"sql": port, "rpc": port + NODES, "http": port + 2 * NODES}
         flags = [f"--{kind}-addr=127.0.0.1:{number}" for kind, number in addresses.items()]
         flags += [f"--join={','.join(f'127.0.0.1:{other + NODES}' for other in self.ports)}", "--clock-error=1ms"]
-        command = [self.binary, "start", "--insecure", f"--data={self.directory}/node{node}", *flags]
+        command = [self.binary, "start", "--insecure", f"--data={self.directory}/node{node}", *flags, *self.flags]
         with (self.directory / f"node{node}.log").open("a") as log:
             self.processes[node] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={})
 
@@ -101,8 +102,8 @@ class Cluster:
 
 
 @contextmanager
-def cluster(binary: str, first_port: int, directory: Path) -> Iterator[Cluster]:
-    nodes = Cluster(binary, first_port, directory)
+def cluster(binary: str, first_port: int, directory: Path, *flags: str) -> Iterator[Cluster]:
+    nodes = Cluster(binary, first_port, directory, list(flags))
     try:
         for node in range(NODES):
             nodes.start(node)

@@ -18,6 +18,7 @@ from migration_servers import Cluster, cluster, connect, postgresql, postgresql_
 PROGRAMS = postgresql_programs(15)
 RUNS = 3
 SLOT_LAG = "SELECT pg_wal_lsn_diff('{}', confirmed_flush_lsn) FROM pg_replication_slots"
+SPARE_BYTES = "SELECT safe_wal_size FROM pg_replication_slots"
 
 
 def pgbench(address: str, *flags: str) -> float:
@@ -89,8 +90,11 @@ def await_cleanup(address: str) -> None:
     until("the sequencer's end", lambda: not any({"CHANGE LOG", "running"} <= set(row) for row in query(address, "SHOW JOBS")))
 
 
-def publishing(nodes: Cluster, seconds: int) -> None:
+def publishing(nodes: Cluster, seconds: int, is_split: bool) -> None:
     address = with_pgbench_tables(nodes.ports, "publishing")
+    for table in ["accounts", "branches", "history", "tellers"] if is_split else []:
+        query(address, f"ALTER TABLE pgbench_{table} SPLIT AT VALUES (0)")
+
     plain, recorded, consumed, delays = [], [], [], []
     for _ in range(RUNS):
         plain.append(load(address, seconds))
@@ -126,12 +130,17 @@ def sequencer(nodes: Cluster, seconds: int) -> None:
 
     rates = []
     for _ in range(RUNS):
+        time.sleep(2)
+        spare = query(address, SPARE_BYTES)[0][0]
         transactions = load(address, seconds, f"--file={script}") * seconds
         time.sleep(2)
+        assert query(address, SPARE_BYTES)[0][0] == spare, "the log has grown although its job is paused"
+
         with connect(address) as db:
             start = time.monotonic()
             db.execute("SELECT pg_current_wal_lsn()")
             rates.append(transactions / (time.monotonic() - start))
+        assert spare - query(address, SPARE_BYTES)[0][0] >= transactions, "the step has not logged the transactions"
     query(address, f"RESUME JOB {job}")
     query(address, "SELECT pg_drop_replication_slot('idle')")
     print(f"the sequencer orders {spread(rates)} transactions a second")
@@ -191,17 +200,19 @@ def main() -> None:
     parser.add_argument("measurement", choices=["publishing", "sequencer", "subscribing", "large"])
     parser.add_argument("--port", type=int, default=27400, help="the first of 10 free ports")
     parser.add_argument("--seconds", type=int, default=8, help="the length of a run")
-    parser.add_argument("--megabytes", type=int, default=1024, help="the size of the large transaction")
+    parser.add_argument("--megabytes", type=int, default=1024, help="the large transaction, and then each node's memory")
+    parser.add_argument("--split", action="store_true", help="when publishing, give pgbench's tables separate ranges")
     arguments = parser.parse_args()
 
     port = arguments.port + 9
+    flags = [f"--memory-mib={arguments.megabytes}"] if arguments.measurement == "large" else []
     with (
         tempfile.TemporaryDirectory() as name,
-        cluster(arguments.meridian, arguments.port, Path(name)) as nodes,
+        cluster(arguments.meridian, arguments.port, Path(name), *flags) as nodes,
         postgresql(PROGRAMS, port, Path(name) / "postgresql.log", syncs=True),
     ):
         if arguments.measurement == "publishing":
-            publishing(nodes, arguments.seconds)
+            publishing(nodes, arguments.seconds, arguments.split)
         elif arguments.measurement == "sequencer":
             sequencer(nodes, arguments.seconds)
         elif arguments.measurement == "subscribing":
