@@ -16,6 +16,8 @@ use crate::cluster::SimCluster;
 /// It covers the leases and the pauses of jobs after the last fault.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+const SYSTEM_ERROR: &str = "58000";
+
 const CONTENTS: &str = "SELECT id, n FROM change_counters UNION ALL SELECT * FROM change_rows ORDER BY 1, 2";
 
 /// Each transaction adds 1 to the counters, and two rows.
@@ -118,7 +120,12 @@ async fn start(cluster: &SimCluster) -> Result<(), Failure> {
         unless(&*source, &complete, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')").await?;
         once(&*replica, &subscribe).await?;
     }
-    unless(&*source, "SHOW CHANGEFEED JOBS", feed).await
+
+    // The sink is on the first node, which may be gone for good.
+    match unless(&*source, "SHOW CHANGEFEED JOBS", feed).await {
+        Err(failure) if failure.code.as_deref() == Some(SYSTEM_ERROR) && cluster.has_lost_nodes() => Ok(()),
+        result => result,
+    }
 }
 
 /// Runs a statement unless a query returns a row.
@@ -152,6 +159,10 @@ async fn check_subscriber(cluster: &SimCluster) -> Result<()> {
         copied.len(),
         original.len()
     );
+
+    // A table has all its rows a moment before it is ready.
+    let unready = run_anywhere(&*replica, "SELECT srsubstate FROM pg_subscription_rel WHERE srsubstate <> 'r'").await?;
+    ensure!(unready.is_empty(), "the subscriber's tables remain in the states {unready:?}: {status:?}");
     Ok(())
 }
 
