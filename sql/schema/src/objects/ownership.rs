@@ -264,7 +264,12 @@ fn take_away(ddl: &Ddl<'_>, object: &mut Descriptor, role: u32) -> Result<(), Sq
     }
 
     let Some(owner) = object.header().owner else { return Ok(()) };
-    object.acls_mut().into_iter().try_for_each(|acl| revoke_in(acl, owner))?;
+    for (position, acl) in object.acls_mut().into_iter().enumerate() {
+        let had_items = acl.0.as_ref().is_some_and(|items| !items.is_empty());
+        revoke_in(acl, owner)?;
+        // A column whose last privilege goes has no explicit ACL again.
+        acl.0.take_if(|items| position > 0 && had_items && items.is_empty());
+    }
     match object {
         Descriptor::Table(table) if roles.has(owner) => table.row_security.policies.retain_mut(|policy| {
             policy.roles.retain(|own| *own != role);
