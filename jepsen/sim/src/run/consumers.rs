@@ -73,9 +73,10 @@ async fn obstruct(cluster: &SimCluster) -> Result<(), Failure> {
     run_anywhere(&*replica, &format!("{unjam}, ADD CONSTRAINT jam CHECK (n < 0) NOT VALID")).await?;
     cluster.set_destination_faults(true);
 
-    let increments = "DO $$ BEGIN FOR i IN 1..30 LOOP UPDATE change_counters SET n = n + 1; END LOOP; END $$";
+    // With writes spilled one by one, a longer statement would outlast its client, and block its own repetition.
+    let increments = ["DO $$ BEGIN FOR i IN 1..5 LOOP UPDATE change_counters SET n = n + 1; END LOOP; END $$"; 6];
     let rows = "INSERT INTO change_rows SELECT 3, generate_series(1, 3000) ON CONFLICT DO NOTHING";
-    for sql in [increments, rows, increments] {
+    for sql in [&increments[..], &[rows], &increments].concat() {
         run_anywhere(&*source, sql).await?;
     }
     sleep(Duration::from_secs(5)).await;
