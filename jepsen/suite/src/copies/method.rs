@@ -85,6 +85,16 @@ pub(super) async fn by_template(server: &Server) -> Result<()> {
     crate::until("the template's sessions end", async || Ok(column(&admin, &sessions).await?.is_empty())).await?;
 
     execute(&admin, &format!("CREATE DATABASE {SCRATCH} TEMPLATE {DATABASE}")).await?;
+
+    // As in PostgreSQL, the privileges on the template itself are not copied.
+    let grants = format!(
+        "SELECT format('GRANT %s ON DATABASE {SCRATCH} TO %s', privilege_type, grantee::regrole)
+         FROM pg_database, aclexplode(datacl) WHERE datname = '{DATABASE}' AND grantee <> 0"
+    );
+    for grant in column(&admin, &grants).await? {
+        execute(&admin, &grant).await?;
+    }
+
     drop_database(server, DATABASE).await?;
     execute(&admin, &format!("ALTER DATABASE {SCRATCH} RENAME TO {DATABASE}")).await
 }
