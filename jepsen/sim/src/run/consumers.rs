@@ -75,8 +75,17 @@ async fn obstruct(cluster: &SimCluster) -> Result<(), Failure> {
 
     // With writes spilled one by one, a longer statement would outlast its client, and block its own repetition.
     let increments = ["DO $$ BEGIN FOR i IN 1..5 LOOP UPDATE change_counters SET n = n + 1; END LOOP; END $$"; 6];
-    let rows = "INSERT INTO change_rows SELECT 3, generate_series(1, 3000) ON CONFLICT DO NOTHING";
-    for sql in [&increments[..], &[rows], &increments].concat() {
+    for sql in increments {
+        run_anywhere(&*source, sql).await?;
+    }
+
+    // For the same reason, the large transaction may have to be a small one.
+    let insert =
+        |count: u32| format!("INSERT INTO change_rows SELECT 3, generate_series(1, {count}) ON CONFLICT DO NOTHING");
+    if once(&*source, &format!("SET statement_timeout = '5s'; {}", insert(3_000))).await.is_err() {
+        run_anywhere(&*source, &insert(20)).await?;
+    }
+    for sql in increments {
         run_anywhere(&*source, sql).await?;
     }
     sleep(Duration::from_secs(5)).await;
