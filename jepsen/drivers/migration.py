@@ -98,7 +98,8 @@ class Migration:
                 self.await_row(process, side, condition)
                 assert process.stdout
                 process.stdout.close()
-                process.send_signal(signal.SIGTERM)
+                if "--fall-back" in flags:
+                    process.send_signal(signal.SIGTERM)
                 process.send_signal(signal.SIGHUP)
                 status = process.wait(COMMAND_SECONDS)
             finally:

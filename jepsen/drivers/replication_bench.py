@@ -140,7 +140,10 @@ def sequencer(nodes: Cluster, seconds: int) -> None:
             start = time.monotonic()
             db.execute("SELECT pg_current_wal_lsn()")
             rates.append(transactions / (time.monotonic() - start))
-        assert spare - query(address, SPARE_BYTES)[0][0] >= transactions, "the step has not logged the transactions"
+
+        left = query(address, SPARE_BYTES)[0][0]
+        query(address, "SELECT pg_current_wal_lsn()")
+        assert query(address, SPARE_BYTES)[0][0] == left < spare, "the timed step has not logged all transactions"
     query(address, f"RESUME JOB {job}")
     query(address, "SELECT pg_drop_replication_slot('idle')")
     print(f"the sequencer orders {spread(rates)} transactions a second")

@@ -30,7 +30,10 @@ impl Interrupt {
                 // A closing terminal may send this twice, and systemd sends it together with SIGTERM.
                 () = receive(hangup.as_mut()) => {}
             }
-            ensure!(self.has_begun_switch.load(Ordering::Relaxed), "interrupted before the switch began");
+            ensure!(
+                self.has_begun_switch.load(Ordering::Relaxed),
+                "interrupted; if an earlier switch was left unfinished, run the same command again to let writes resume"
+            );
             ensure!(requests < 2, "interrupted twice, so writes may be paused: run the same command again");
 
             if !self.is_set.send_replace(true) {

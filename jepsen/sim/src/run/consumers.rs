@@ -16,6 +16,7 @@ use crate::cluster::SimCluster;
 /// It covers the leases and the pauses of jobs after the last fault.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+const INTERNAL_ERROR: &str = "XX000";
 const SYSTEM_ERROR: &str = "58000";
 
 const CONTENTS: &str = "SELECT id, n FROM change_counters UNION ALL SELECT * FROM change_rows ORDER BY 1, 2";
@@ -82,8 +83,12 @@ async fn obstruct(cluster: &SimCluster) -> Result<(), Failure> {
     // For the same reason, the large transaction may have to be a small one.
     let insert =
         |count: u32| format!("INSERT INTO change_rows SELECT 3, generate_series(1, {count}) ON CONFLICT DO NOTHING");
-    if once(&*source, &format!("SET statement_timeout = '5s'; {}", insert(3_000))).await.is_err() {
-        run_anywhere(&*source, &insert(20)).await?;
+    match once(&*source, &format!("SET statement_timeout = '5s'; {}", insert(3_000))).await {
+        Ok(_) => {}
+        Err(failure) if failure.is_hopeless() || failure.code.as_deref() == Some(INTERNAL_ERROR) => {
+            return Err(failure);
+        }
+        Err(_) => drop(run_anywhere(&*source, &insert(20)).await?),
     }
     for sql in increments {
         run_anywhere(&*source, sql).await?;
