@@ -274,6 +274,10 @@ impl Sender for Router {
         self.registry.gates().active() >= feature.since
     }
 
+    fn silence_of(&self, node: u64) -> Duration {
+        self.breaker.silence_of(node)
+    }
+
     async fn send(&self, mut batch: BatchRequest) -> Result<BatchResponse, KvError> {
         let timeout = match batch.header.timeout_ms {
             0 => self.settings.request_timeout(),

@@ -335,18 +335,29 @@ impl Replica {
         Ok(queued.check(spans))
     }
 
+    /// The time from which a newly met holder's missing heartbeats count: now, or when its gateway stopped answering.
+    /// Otherwise the wait for a dead node's transactions would begin only after the election and the wait for its lease.
+    fn last_active(&self, holder: &TxnMeta, now: Timestamp) -> Timestamp {
+        let silent_since = now.minus(self.sender.silence_of(holder.gateway));
+        // A transaction that began later shows that the router's knowledge is out of date.
+        if holder.begin_timestamp <= silent_since { silent_since } else { now }
+    }
+
     /// Enters the holders that evaluation has met in the lock table; any other refusal is the request's error.
     fn take_in(&self, refusal: Refusal) -> Result<(), KvError> {
         match refusal {
             Refusal::Intents(intents) => {
                 let (holding, now) = (Holding { intent: true, ..Holding::default() }, self.clock_now()?);
-                intents.iter().for_each(|intent| self.concurrency.discover(&intent.key, &intent.txn, holding, now));
+                for intent in &intents {
+                    self.concurrency.discover(&intent.key, &intent.txn, holding, self.last_active(&intent.txn, now));
+                }
                 Ok(())
             }
             Refusal::Locks(key, locks) => {
+                let now = self.clock_now()?;
                 for lock in locks {
                     let holding = Holding { replicated: lock.strength(), ..Holding::default() };
-                    self.concurrency.discover(&key, &lock.txn, holding, self.clock_now()?);
+                    self.concurrency.discover(&key, &lock.txn, holding, self.last_active(&lock.txn, now));
                 }
                 Ok(())
             }

@@ -26,10 +26,18 @@ pub(super) enum Approach {
     Skip,
 }
 
-/// The nodes that did not answer, and when each was last tried.
+/// The nodes that did not answer.
 #[derive(Debug, Default)]
 pub(super) struct CircuitBreaker {
-    tried: Mutex<BTreeMap<u64, Instant>>,
+    silent: Mutex<BTreeMap<u64, Silence>>,
+}
+
+#[derive(Debug)]
+struct Silence {
+    /// The first failure since the node last answered.
+    since: Instant,
+    /// The latest attempt.
+    tried: Instant,
 }
 
 #[allow(clippy::disallowed_methods, reason = "measures silence; virtual under simulation")]
@@ -37,7 +45,7 @@ impl CircuitBreaker {
     /// How to approach a node. Of many who ask at a time, one is told to ping.
     pub fn approach(&self, node: u64) -> Approach {
         let now = Instant::now();
-        match self.tried.lock().get_mut(&node) {
+        match self.silent.lock().get_mut(&node).map(|silence| &mut silence.tried) {
             None => Approach::Send,
             Some(tried) if now.duration_since(*tried) < RECHECK_INTERVAL => Approach::Skip,
             Some(tried) => {
@@ -49,12 +57,18 @@ impl CircuitBreaker {
 
     /// A node did not answer.
     pub fn trip(&self, node: u64) {
-        self.tried.lock().insert(node, Instant::now());
+        let now = Instant::now();
+        self.silent.lock().entry(node).or_insert(Silence { since: now, tried: now }).tried = now;
     }
 
     /// A node answered, whatever it said.
     pub fn reset(&self, node: u64) {
-        self.tried.lock().remove(&node);
+        self.silent.lock().remove(&node);
+    }
+
+    /// The time since a node first failed to answer, unless it has answered since.
+    pub fn silence_of(&self, node: u64) -> Duration {
+        self.silent.lock().get(&node).map_or(Duration::ZERO, |silence| silence.since.elapsed())
     }
 }
 
@@ -77,7 +91,10 @@ mod tests {
         tokio::time::advance(RECHECK_INTERVAL).await;
         assert_eq!(breaker.approach(2), Approach::PingFirst);
         assert_eq!(breaker.approach(2), Approach::Skip);
+        breaker.trip(2);
+        assert_eq!(breaker.silence_of(2), RECHECK_INTERVAL);
         breaker.reset(2);
+        assert_eq!(breaker.silence_of(2), Duration::ZERO);
         assert_eq!(breaker.approach(2), Approach::Send);
     }
 }

@@ -96,4 +96,9 @@ pub trait Sender: Send + Sync + 'static {
     fn supports(&self, _feature: crate::version::Feature) -> bool {
         false
     }
+
+    /// For how long a node has answered none of this sender's requests; zero if it answered the last. Sends nothing.
+    fn silence_of(&self, _node: u64) -> Duration {
+        Duration::ZERO
+    }
 }
