@@ -162,7 +162,7 @@ pub trait Admin: Send + Sync + 'static {
 
     /// The locks at this node's leaseholders, each key's holders before those who wait, in order: all at the keys where somebody
     /// waits, and of the rest up to [`super::LISTED_LOCKS_MAX`].
-    fn locks(&self) -> Vec<LockInfo>;
+    async fn locks(&self) -> Vec<LockInfo>;
 
     /// The keys that have lately taken most of this node's requests and lock waits.
     fn hot_keys(&self) -> Vec<HotKey>;
@@ -396,8 +396,8 @@ impl Admin for Shared {
         self.check_span(span).await
     }
 
-    fn locks(&self) -> Vec<LockInfo> {
-        self.list_locks()
+    async fn locks(&self) -> Vec<LockInfo> {
+        self.list_locks().await
     }
 
     fn hot_keys(&self) -> Vec<HotKey> {

@@ -19,9 +19,14 @@ pub type PeerHandler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Str
 
 impl Shared {
     /// See [`super::Admin::locks`].
-    pub(super) fn list_locks(&self) -> Vec<LockInfo> {
+    pub(super) async fn list_locks(&self) -> Vec<LockInfo> {
+        let mut leased = self.store.awake();
+        leased.retain(|(_, held)| held.replica.is_leaseholder());
+        // A client that was told of a release must not see the lock.
+        futures::future::join_all(leased.iter().map(|(_, held)| held.replica.apply_acknowledged())).await;
+
         let mut locks = Vec::new();
-        for (_, held) in self.store.awake().into_iter().filter(|(_, held)| held.replica.is_leaseholder()) {
+        for (_, held) in leased {
             locks.extend(held.replica.locks(LISTED_LOCKS_MAX.saturating_sub(locks.len())));
         }
         locks

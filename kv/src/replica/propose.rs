@@ -18,6 +18,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
@@ -218,6 +219,22 @@ impl Replica {
 
     pub(super) fn has_open_proposals(&self) -> bool {
         !self.proposals.lock().open.is_empty()
+    }
+
+    /// Waits until the commands that are acknowledged by now have updated the lock table, or a second has passed.
+    pub async fn apply_acknowledged(&self) {
+        const PAUSE: Duration = Duration::from_millis(1);
+        let is_acknowledged = |pending: &Pending| pending.waiters.iter().any(|waiter| waiter.done.is_none());
+        let acknowledged: Vec<u64> = (self.proposals.lock().open.iter())
+            .filter_map(|(proposal, pending)| is_acknowledged(pending).then_some(*proposal))
+            .collect();
+
+        for _ in 0..1_000 {
+            if !acknowledged.iter().any(|proposal| self.is_open(*proposal)) {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 
     /// A command is committed, and was judged to apply: who waits is told, and its latches stay.

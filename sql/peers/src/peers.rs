@@ -74,7 +74,7 @@ pub trait PeerNetwork: Send + Sync + 'static {
     fn peers(&self) -> Vec<Peer>;
 
     /// The locks at this node's leaseholders, without their sessions.
-    fn own_locks(&self) -> NodeLocks;
+    async fn own_locks(&self) -> NodeLocks;
 
     /// The hot keys of this node, which has this ID.
     fn own_hot_keys(&self, _node_id: u64) -> Vec<HotKeyReport> {
@@ -342,7 +342,7 @@ impl Peers {
                 session.iter().for_each(|session| give(session, signal));
                 Answer::Told(session.is_some())
             }
-            Question::Locks { only_contended } => self.own_locks(only_contended),
+            Question::Locks { only_contended } => self.own_locks(only_contended).await,
             Question::LetPass(ref key, waiter) => Answer::Told(self.network.let_pass(key, TxnId::from_bytes(waiter))),
             Question::Processes(ref wanted) => self.own_processes(wanted),
             Question::Refresh { is_awaited } => {

@@ -30,7 +30,7 @@ impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         Vec::new()
     }
-    fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
+    async fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
         Default::default()
     }
     fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {

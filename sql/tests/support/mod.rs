@@ -27,7 +27,7 @@ impl PeerNetwork for OneRange {
     fn peers(&self) -> Vec<Peer> {
         self.handlers.keys().map(|node_id| Peer { node_id: *node_id, is_live: true }).collect()
     }
-    fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
+    async fn own_locks(&self) -> sql::catalog::locks::NodeLocks {
         Default::default()
     }
     fn believed_leaseholder(&self, _: &[u8]) -> Option<(u64, Bytes)> {

@@ -66,8 +66,9 @@ impl PeerNetwork for View {
         self.0.upgrade().map(|admin| admin.hot_keys()).unwrap_or_default().into_iter().map(report).collect()
     }
 
-    fn own_locks(&self) -> NodeLocks {
-        let locks = self.0.upgrade().map(|admin| admin.locks()).unwrap_or_default();
+    async fn own_locks(&self) -> NodeLocks {
+        let Some(admin) = self.0.upgrade() else { return NodeLocks::default() };
+        let locks = admin.locks().await;
         let report = |lock: kv::api::LockInfo| LockReport {
             key: lock.key.to_vec(),
             table: None,

@@ -40,8 +40,8 @@ impl Peers {
         locks
     }
 
-    pub(super) fn own_locks(&self, only_contended: bool) -> Answer {
-        let mut own = self.network.own_locks();
+    pub(super) async fn own_locks(&self, only_contended: bool) -> Answer {
+        let mut own = self.network.own_locks().await;
         if only_contended {
             let contended = by_key(&own.locks).filter(|of_key| of_key.iter().any(|lock| !lock.is_granted));
             (own.locks, own.is_cut) = (contended.flatten().cloned().collect(), false);
