@@ -57,9 +57,9 @@ impl ReleasedNames {
             && since.all(|release| !release.later_overloads.contains(&(name, arguments)))
     }
 
-    /// Whether an extension that could be installed before version 5 has gained this function since the release.
+    /// Whether an extension that may have been installed has gained this function since the release.
     pub fn lacks_extension_function(&self, name: &str, arguments: usize) -> bool {
-        crate::Extension::of_function(name).is_some_and(|extension| !extension.needs_version_5)
+        crate::Extension::of_function(name).is_some_and(|extension| !extension.came_with(name))
             && !self.has_function(name, arguments)
     }
 

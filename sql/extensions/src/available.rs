@@ -60,6 +60,9 @@ impl Extension {
     /// The name of the extension that provides trigrams.
     pub const PG_TRGM: &str = "pg_trgm";
 
+    /// The name of pgvector.
+    pub const VECTOR: &str = "vector";
+
     /// The name of the extension that shows statement statistics.
     pub const PG_STAT_STATEMENTS: &str = "pg_stat_statements";
 
@@ -83,12 +86,12 @@ impl Extension {
         EXTENSIONS.iter().find(|extension| extension.pg_types().any(|own| own == ty))
     }
 
-    /// The type for which an extension overloads the built-in aggregate of this name.
-    pub fn aggregated_type(aggregate: &str) -> Option<PgType> {
+    /// The types for which one extension overloads the built-in aggregate of this name.
+    pub fn aggregated_types(aggregate: &str) -> &'static [PgType] {
         match aggregate {
-            "min" | "max" => Some(PgType::Citext),
-            "avg" | "sum" => Some(PgType::PgVector),
-            _ => None,
+            "min" | "max" => &[PgType::Citext],
+            "avg" | "sum" => &[PgType::PgVector, PgType::HalfVector],
+            _ => &[],
         }
     }
 

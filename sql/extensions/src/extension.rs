@@ -28,6 +28,8 @@ pub struct Extension {
     pub(crate) function_groups: &'static [&'static [Function]],
     /// The names of further functions, separated by spaces. The engine implements them, or refuses them by name.
     pub(crate) other_functions: &'static str,
+    /// The names of the functions that it has gained since cluster version 5. Users may have functions of those names.
+    pub(crate) added_functions: &'static str,
     /// The OID of its first [`Member`].
     pub(crate) first_oid: u32,
 }
@@ -69,6 +71,7 @@ impl Extension {
             types: &[],
             function_groups: &[],
             other_functions: "",
+            added_functions: "",
             first_oid: 0,
         }
     }
@@ -76,6 +79,11 @@ impl Extension {
     /// Its types and their array types.
     pub fn pg_types(&self) -> impl Iterator<Item = PgType> + use<> {
         self.types.iter().flat_map(|own| [own.ty].into_iter().chain(own.ty.array()))
+    }
+
+    /// Those of its types whose names no user's type in its schema may have. Users could take the names of later ones.
+    pub fn reserved_types(&self) -> impl Iterator<Item = PgType> + use<> {
+        self.pg_types().filter(|ty| !ty.needs_version_6())
     }
 
     /// The functions that its module implements.
@@ -90,7 +98,12 @@ impl Extension {
 
     /// Whether no user's function in its schema may have this signature. Earlier releases allowed that for their extensions.
     pub fn reserves(&self, name: &str, args: &[PgType]) -> bool {
-        self.needs_version_5 && self.functions().any(|function| function.name == name && function.args == args)
+        self.came_with(name) && self.functions().any(|function| function.name == name && function.args == args)
+    }
+
+    /// Whether it had a function of this name as soon as it could be installed, so that no upgrade has added that.
+    pub fn came_with(&self, function: &str) -> bool {
+        self.needs_version_5 && self.added_functions.split_whitespace().all(|added| added != function)
     }
 
     /// Its functions and operators.
@@ -102,12 +115,10 @@ impl Extension {
             oid
         };
 
-        for ExtensionType { ty, io_functions } in self.types {
-            let own = ty.oid();
-            let signatures = [(CSTRING, own), (own, CSTRING), (INTERNAL, own), (own, PgType::Bytea.oid())];
-            for (name, (argument, result)) in io_functions.iter().zip(signatures) {
-                add(*name, vec![argument], result, None, None);
-            }
+        // Added types come last, so that older members keep their OIDs.
+        let (added, original): (Vec<_>, Vec<_>) = self.types.iter().partition(|own| own.ty.needs_version_6());
+        for (name, (argument, result)) in original.into_iter().flat_map(ExtensionType::signatures) {
+            add(name, vec![argument], result, None, None);
         }
 
         for function in self.functions() {
@@ -117,6 +128,18 @@ impl Extension {
                 add(*symbol, args.clone(), function.result.oid(), Some(function), Some(oid));
             }
         }
+
+        for (name, (argument, result)) in added.into_iter().flat_map(ExtensionType::signatures) {
+            add(name, vec![argument], result, None, None);
+        }
         members
+    }
+}
+
+impl ExtensionType {
+    /// Its input and output functions, with the OIDs of their argument and result types.
+    fn signatures(&self) -> impl Iterator<Item = (&'static str, (u32, u32))> + use<> {
+        let own = self.ty.oid();
+        self.io_functions.into_iter().zip([(CSTRING, own), (own, CSTRING), (INTERNAL, own), (own, PgType::Bytea.oid())])
     }
 }

@@ -1,60 +1,98 @@
-//! pgvector: distances, arithmetic and aggregates. There is no approximate index, so every search is exact.
-//!
-//! Distances are summed in single precision, as in pgvector.
+//! pgvector: the distances, arithmetic and aggregates of `vector` and `halfvec`, and the distances of bit strings.
+
+mod distance;
 
 use sql_error::{SqlError, code};
-use sql_types::Datum;
-use sql_types::PgType::{Bit, Float8, Int4, PgVector};
-use sql_types::special::vector::{components, of_components};
+use sql_types::PgType::{Bit, Float8, HalfVector, Int4, PgVector};
+use sql_types::special::vector::{components, dimensions, of_components, rounded, type_of};
+use sql_types::{Datum, PgType};
 
+pub use self::distance::Distance;
+use self::distance::{Summation, check_dimensions, inner_product};
 use crate::function::{ORDERING, Result, comparisons, double, function, integer};
 use crate::{Call, Extension, ExtensionType, Function};
 
 pub(crate) const EXTENSION: Extension = Extension {
-    other_functions: "hamming_distance jaccard_distance",
-    types: &[ExtensionType { ty: PgVector, io_functions: ["vector_in", "vector_out", "vector_recv", "vector_send"] }],
+    added_functions: "hamming_distance jaccard_distance l2_norm",
+    types: &[
+        ExtensionType { ty: PgVector, io_functions: ["vector_in", "vector_out", "vector_recv", "vector_send"] },
+        ExtensionType { ty: HalfVector, io_functions: ["halfvec_in", "halfvec_out", "halfvec_recv", "halfvec_send"] },
+    ],
     function_groups: &[
         &comparisons(
             ["vector_eq", "vector_ne", "vector_lt", "vector_le", "vector_gt", "vector_ge", "vector_cmp"],
             ORDERING,
             &[PgVector; 2],
         ),
-        DISTANCES,
-        ARITHMETIC,
+        &distances("vector_negative_inner_product", &[PgVector; 2]),
+        &arithmetic(
+            ["vector_norm", "vector_add", "vector_sub", "vector_mul", "vector_concat"],
+            &[PgVector; 2],
+            &[PgVector, Int4, Int4],
+        ),
+        &comparisons(
+            ["halfvec_eq", "halfvec_ne", "halfvec_lt", "halfvec_le", "halfvec_gt", "halfvec_ge", "halfvec_cmp"],
+            ORDERING,
+            &[HalfVector; 2],
+        ),
+        &distances("halfvec_negative_inner_product", &[HalfVector; 2]),
+        &arithmetic(
+            ["l2_norm", "halfvec_add", "halfvec_sub", "halfvec_mul", "halfvec_concat"],
+            &[HalfVector; 2],
+            &[HalfVector, Int4, Int4],
+        ),
+        &[
+            function("hamming_distance", &[Bit; 2], Float8, |call, a| measure(Distance::Hamming, call, a))
+                .operators(&["<~>"]),
+            function("jaccard_distance", &[Bit; 2], Float8, |call, a| measure(Distance::Jaccard, call, a))
+                .operators(&["<%>"]),
+        ],
     ],
     first_oid: 15_400,
-    ..Extension::new("vector", "0.8.0", "vector data type and distance operators, with exact search")
+    ..Extension::new(Extension::VECTOR, "0.8.0", "vector data type and ivfflat and hnsw access methods")
 };
 
-const DISTANCES: &[Function] = &[
-    function("l2_distance", &[PgVector; 2], Float8, |_, a| Ok(Datum::Float8(sum(a, |x, y| (x - y) * (x - y))?.sqrt())))
-        .operators(&["<->"]),
-    function("l1_distance", &[PgVector; 2], Float8, |_, a| sum(a, |x, y| (x - y).abs()).map(Datum::Float8))
-        .operators(&["<+>"]),
-    function("inner_product", &[PgVector; 2], Float8, |_, a| sum(a, |x, y| x * y).map(Datum::Float8)),
-    function("vector_negative_inner_product", &[PgVector; 2], Float8, |_, a| Ok(Datum::Float8(-sum(a, |x, y| x * y)?)))
-        .operators(&["<#>"]),
-    function("cosine_distance", &[PgVector; 2], Float8, cosine_distance).operators(&["<=>"]),
-];
+const fn distances(negative_product: &'static str, pair: &'static [PgType]) -> [Function; 5] {
+    [
+        function("l2_distance", pair, Float8, |call, a| measure(Distance::L2, call, a)).operators(&["<->"]),
+        function("l1_distance", pair, Float8, |call, a| measure(Distance::L1, call, a)).operators(&["<+>"]),
+        function("inner_product", pair, Float8, |call, a| {
+            inner_product(&a[0], &a[1], summation(call)).map(Datum::Float8)
+        }),
+        function(negative_product, pair, Float8, |call, a| measure(Distance::InnerProduct, call, a))
+            .operators(&["<#>"]),
+        function("cosine_distance", pair, Float8, |call, a| measure(Distance::Cosine, call, a)).operators(&["<=>"]),
+    ]
+}
 
-const ARITHMETIC: &[Function] = &[
-    function("vector_dims", &[PgVector], Int4, |_, a| Ok(Datum::Int4(components(&a[0]).len() as i32))).cheap(),
-    function("vector_norm", &[PgVector], Float8, |_, a| Ok(Datum::Float8(norm(&a[0])))),
-    function("vector_add", &[PgVector; 2], PgVector, |_, a| add(&a[0], &a[1])).operators(&["+"]),
-    function("vector_sub", &[PgVector; 2], PgVector, |_, a| combine(&a[0], &a[1], |x, y| x - y)).operators(&["-"]),
-    function("vector_mul", &[PgVector; 2], PgVector, multiply).operators(&["*"]),
-    function("vector_concat", &[PgVector; 2], PgVector, |_, a| of_components(a.iter().flat_map(components)))
-        .operators(&["||"]),
-    function("l2_normalize", &[PgVector], PgVector, |_, a| {
-        let norm = norm(&a[0]);
-        of_components(components(&a[0]).map(|x| if norm > 0.0 { (f64::from(x) / norm) as f32 } else { 0.0 }))
-    }),
-    function("subvector", &[PgVector, Int4, Int4], PgVector, |_, a| {
-        let positions = integer(&a[1])..integer(&a[1]) + integer(&a[2]);
-        of_components((1_i64..).zip(components(&a[0])).filter(|(at, _)| positions.contains(at)).map(|(_, x)| x))
-    }),
-    function("binary_quantize", &[PgVector], Bit, |_, a| Ok(Datum::Bits(components(&a[0]).map(|x| x > 0.0).collect()))),
-];
+/// `slice` has the argument types of `subvector`.
+const fn arithmetic(
+    [norm_name, plus, minus, times, concat]: [&'static str; 5],
+    pair: &'static [PgType],
+    slice: &'static [PgType],
+) -> [Function; 9] {
+    let (one, ty) = (pair.split_at(1).0, pair[0]);
+    [
+        function("vector_dims", one, Int4, |_, a| Ok(Datum::Int4(dimensions(&a[0]) as i32))).cheap(),
+        function(norm_name, one, Float8, |_, a| Ok(Datum::Float8(norm(&a[0])))),
+        function(plus, pair, ty, |_, a| add(&a[0], &a[1])).operators(&["+"]),
+        function(minus, pair, ty, |_, a| combine(&a[0], &a[1], |x, y| x - y)).operators(&["-"]),
+        function(times, pair, ty, multiply).operators(&["*"]),
+        function(concat, pair, ty, |call, a| of_components(call.result, a.iter().flat_map(components)))
+            .operators(&["||"]),
+        function("l2_normalize", one, ty, |call, a| {
+            let norm = norm(&a[0]);
+            let scaled = components(&a[0]).map(|x| if norm > 0.0 { (f64::from(x) / norm) as f32 } else { 0.0 });
+            of_components(call.result, scaled)
+        }),
+        function("subvector", slice, ty, |call, a| {
+            let positions = integer(&a[1])..integer(&a[1]) + integer(&a[2]);
+            let kept = (1_i64..).zip(components(&a[0])).filter(|(at, _)| positions.contains(at));
+            of_components(call.result, kept.map(|(_, x)| x))
+        }),
+        function("binary_quantize", one, Bit, |_, a| Ok(Datum::Bits(components(&a[0]).map(|x| x > 0.0).collect()))),
+    ]
+}
 
 /// The sum of two vectors.
 ///
@@ -74,7 +112,7 @@ pub fn accumulate(sums: &mut Datum, vector: &Datum) -> Result<()> {
         return Ok(());
     };
 
-    check_dimensions(array.values.len(), components(vector).len())?;
+    check_dimensions(type_of(vector), array.values.len(), dimensions(vector))?;
     for (sum, x) in array.values.iter_mut().zip(components(vector)) {
         *sum = Datum::Float8(double(sum) + f64::from(x));
     }
@@ -85,45 +123,34 @@ pub fn accumulate(sums: &mut Datum, vector: &Datum) -> Result<()> {
 ///
 /// # Errors
 /// 22000 if there were none.
-pub fn average(sums: &Datum, count: i64) -> Result {
-    of_components(sums.elements().iter().map(|sum| (double(sum) / count as f64) as f32))
+pub fn average(ty: PgType, sums: &Datum, count: i64) -> Result {
+    of_components(ty, sums.elements().iter().map(|sum| (double(sum) / count as f64) as f32))
 }
 
-fn check_dimensions(left: usize, right: usize) -> Result<()> {
-    if left == right {
-        Ok(())
-    } else {
-        Err(SqlError::new("22000", format!("different vector dimensions {left} and {right}")))
-    }
+fn measure(distance: Distance, call: &Call<'_>, a: &[Datum]) -> Result {
+    distance.summed(&a[0], &a[1], summation(call)).map(Datum::Float8)
+}
+
+/// The entries of an index must not depend on the release that computed them.
+fn summation(call: &Call<'_>) -> Summation {
+    if call.is_indexed { Summation::InOrder } else { Summation::InLanes }
 }
 
 fn zip(left: &Datum, right: &Datum) -> Result<impl Iterator<Item = (f32, f32)>> {
-    let (left, right) = (components(left), components(right));
-    check_dimensions(left.len(), right.len())?;
-    Ok(left.zip(right))
-}
-
-fn sum(a: &[Datum], term: impl Fn(f32, f32) -> f32) -> Result<f64> {
-    Ok(zip(&a[0], &a[1])?.fold(0.0_f32, |sum, (x, y)| sum + term(x, y)).into())
+    check_dimensions(type_of(left), dimensions(left), dimensions(right))?;
+    Ok(components(left).zip(components(right)))
 }
 
 fn norm(vector: &Datum) -> f64 {
     components(vector).map(f64::from).map(|x| x * x).sum::<f64>().sqrt()
 }
 
-/// NaN if either vector is zero.
-fn cosine_distance(_: &Call<'_>, a: &[Datum]) -> Result {
-    let sums = zip(&a[0], &a[1])?.fold([0.0_f32; 3], |[xy, xx, yy], (x, y)| [xy + x * y, xx + x * x, yy + y * y]);
-    let [xy, xx, yy] = sums.map(f64::from);
-    Ok(Datum::Float8(1.0 - (xy / (xx * yy).sqrt()).clamp(-1.0, 1.0)))
-}
-
 fn combine(left: &Datum, right: &Datum, operation: fn(f32, f32) -> f32) -> Result {
-    of_components(zip(left, right)?.map(|(x, y)| operation(x, y))).map_err(|_| out_of_range("overflow"))
+    of_components(type_of(left), zip(left, right)?.map(|(x, y)| operation(x, y))).map_err(|_| out_of_range("overflow"))
 }
 
-fn multiply(_: &Call<'_>, a: &[Datum]) -> Result {
-    if zip(&a[0], &a[1])?.any(|(x, y)| x * y == 0.0 && x != 0.0 && y != 0.0) {
+fn multiply(call: &Call<'_>, a: &[Datum]) -> Result {
+    if zip(&a[0], &a[1])?.any(|(x, y)| rounded(call.result, x * y) == 0.0 && x != 0.0 && y != 0.0) {
         return Err(out_of_range("underflow"));
     }
     combine(&a[0], &a[1], |x, y| x * y)

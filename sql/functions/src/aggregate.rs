@@ -101,7 +101,7 @@ impl AggregateFunction {
             (Kind::Sum | Kind::Average | Kind::Bits | Kind::Array, [Unknown]) => return Err(not_unique(name, &given)),
             (Kind::Sum | Kind::Average, [Int2 | Int4 | Int8 | Numeric]) => (None, Numeric.into()),
             (Kind::Sum | Kind::Average, [Interval | Time]) => (Some(Interval), Interval.into()),
-            (Kind::Sum | Kind::Average, [PgType::PgVector]) => (None, given[0].into()),
+            (Kind::Sum | Kind::Average, [PgType::PgVector | PgType::HalfVector]) => (None, given[0].into()),
             (Kind::Sum, [Float4 | PgType::Money]) | (Kind::Bits, [Int2 | Int4 | Int8]) => (None, given[0].into()),
             (Kind::Bits, [PgType::Bit | PgType::Varbit]) => (Some(PgType::Bit), PgType::Bit.into()),
             (Kind::Spread, [Int2 | Int4 | Int8 | Numeric]) => (Some(Numeric), Numeric.into()),

@@ -34,12 +34,14 @@ pub(super) fn register(r: &mut Registry) {
                 // cube has the same distance operators as vector, to which untyped operands belong.
                 let shares_name = r.0.get(name).is_some_and(|overloads| overloads[0].origin.is_none())
                     || (name != function.name && function.args.contains(&PgType::Cube));
+                let needed_type =
+                    Some(PgType::HalfVector).filter(|ty| function.args.contains(ty) && r.0.contains_key(name));
                 let overload = if function.returns_set {
                     r.set(name, &args, result, rows)
                 } else {
                     r.polymorphic(name, &args, result, value)
                 };
-                overload.set_origin(Origin { extension, function, shares_name });
+                overload.set_origin(Origin { extension, function, shares_name, needed_type });
             }
         }
     }
@@ -48,7 +50,8 @@ pub(super) fn register(r: &mut Registry) {
 fn value(call: &Call<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
     match declaration(call)?.body {
         Body::Own(body) => {
-            body(&sql_extensions::Call { session: call.context.session, result: call.result }, arguments)
+            let Call { context, result, is_indexed, .. } = *call;
+            body(&sql_extensions::Call { session: context.session, result, is_indexed }, arguments)
         }
         Body::Pattern(..) => rows(call, arguments)?.next().unwrap_or(Ok(Datum::Null)),
     }

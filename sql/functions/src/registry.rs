@@ -42,6 +42,8 @@ pub(super) struct Call<'a> {
     pub typmods: &'a [i32],
     pub result: PgType,
     pub origin: Option<&'static Origin>,
+    /// See [`Resolved::is_indexed`].
+    pub is_indexed: bool,
     /// See [`Resolved::letters`].
     pub letters: Letters,
     /// See [`Resolved::order`].
@@ -158,14 +160,16 @@ pub(super) struct Origin {
     pub function: &'static Function,
     /// Other overloads of the same name take precedence, such as built-in ones.
     pub shares_name: bool,
+    /// An argument must have this type, which is newer than the other overloads. Untyped arguments thus keep their meaning.
+    pub needed_type: Option<PgType>,
 }
 
 impl Origin {
     /// Whether the overload is a candidate. It competes with built-in ones only if an argument has one of the extension's
     /// types, so databases without the extension are not affected.
     pub fn applies_to(&self, given: &[PgType]) -> bool {
-        !self.shares_name
-            || given.iter().any(|ty| ty.is_from_extension() && self.extension.pg_types().any(|own| own == *ty))
+        let is_own = |ty: &PgType| ty.is_from_extension() && self.extension.pg_types().any(|own| own == *ty);
+        (!self.shares_name || given.iter().any(is_own)) && self.needed_type.is_none_or(|ty| given.contains(&ty))
     }
 }
 
@@ -355,9 +359,24 @@ pub struct Resolved {
     pub(super) prepared: Prepared,
     /// It is an `obj_description` that may ask for a large object. Only the executor can read such a comment.
     pub reads_large_objects: bool,
+    /// See [`sql_extensions::Call::is_indexed`]. Equality ignores it, so that queries still match the index.
+    pub(super) is_indexed: bool,
 }
 
 impl Resolved {
+    /// The same call as part of an index expression.
+    pub fn in_index(&self) -> Resolved {
+        Resolved {
+            types: self.types.clone(),
+            typmods: self.typmods.clone(),
+            result: self.result.clone(),
+            order: self.order.clone(),
+            prepared: Prepared::default(),
+            is_indexed: true,
+            ..*self
+        }
+    }
+
     /// Whether its result depends on the collation of its arguments.
     pub fn uses_collation(&self) -> bool {
         let is_of_strings = self.types.iter().take(2).all(|ty| ty.is_string());
@@ -484,6 +503,7 @@ impl Resolved {
             interrupt::check()?;
         }
         let call = Call {
+            is_indexed: self.is_indexed,
             context,
             types: &self.types,
             typmods: &self.typmods,

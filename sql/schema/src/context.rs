@@ -231,7 +231,8 @@ fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
         NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => !VERSION_5.has_call(name, &given),
         NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
         NodeKind::Operator { symbol, .. } | NodeKind::Any(symbol) | NodeKind::All(symbol) => {
-            symbol.ends_with("~~") && given.iter().any(|ty| ty.element().unwrap_or(*ty) == PgType::Bytea)
+            let is_of_bits = matches!(&**symbol, "<~>" | "<%>") && given.iter().any(|ty| ty.category() == 'V');
+            is_of_bits || symbol.ends_with("~~") && given.iter().any(|ty| ty.element().unwrap_or(*ty) == PgType::Bytea)
         }
         NodeKind::Cast => given.iter().any(|from| {
             [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)

@@ -183,6 +183,7 @@ pg_types! {
     Lquery, LqueryArray: "lquery", 16_006, 16_007, -1, 'U';
     Ltxtquery, LtxtqueryArray: "ltxtquery", 16_008, 16_009, -1, 'U';
     PgVector, PgVectorArray: "vector", 16_010, 16_011, -1, 'U';
+    HalfVector, HalfVectorArray: "halfvec", 16_014, 16_015, -1, 'U';
     Ean13, Ean13Array: "ean13", 16_040, 16_041, -1, 'U';
     Isbn, IsbnArray: "isbn", 16_042, 16_043, -1, 'U';
     Isbn13, Isbn13Array: "isbn13", 16_044, 16_045, -1, 'U';
@@ -273,7 +274,12 @@ impl PgType {
 
     /// The same for cluster version 5.
     pub fn needs_version_6(self) -> bool {
-        matches!(self.element().unwrap_or(self), PgType::Regoper | PgType::Regcollation)
+        matches!(self.element().unwrap_or(self), PgType::Regoper | PgType::Regcollation | PgType::HalfVector)
+    }
+
+    /// Whether this is pgvector's `vector` or `halfvec`.
+    pub const fn is_embedding(self) -> bool {
+        matches!(self, PgType::PgVector | PgType::HalfVector)
     }
 
     /// Whether values are figures in the plane.

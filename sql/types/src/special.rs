@@ -60,7 +60,7 @@ impl PgType {
             PgType::MacAddr | PgType::MacAddr8 => &mac_address::Methods,
             PgType::Money => &money::Methods,
             PgType::PgSnapshot | PgType::TxidSnapshot => &snapshot::Methods,
-            PgType::PgVector => &vector::Methods,
+            PgType::PgVector | PgType::HalfVector => &vector::Methods,
             PgType::Cstring | PgType::Refcursor => &refcursor::Methods,
             PgType::Tid => &tid::Methods,
             PgType::TimeTz => &time_tz::Methods,
@@ -87,7 +87,8 @@ impl PgType {
 
     /// The typmod for the list in `name(…)` of an extension's type; `None` if the type takes no such list.
     pub fn modifier(self, list: &[String]) -> Option<Result<i32>> {
-        self.element().unwrap_or(self).methods()?.modifier(list)
+        let scalar = self.element().unwrap_or(self);
+        scalar.methods()?.modifier(list, scalar)
     }
 }
 

@@ -314,11 +314,11 @@ impl Resolver<'_> {
     fn extension_aggregate<'p>(&self, parts: &'p [String], values: &[Value]) -> Result<Option<&'p String>> {
         let (catalog, database_id) = (self.context.catalog, self.context.session.database_id);
         if let ([schema, name], [only]) = (parts, values)
-            && let Some(ty) = Extension::aggregated_type(name)
-            && let Some(installed) = Extension::of_type(ty).and_then(|own| catalog.extension(database_id, own.name))
+            && let types @ [ty, ..] = Extension::aggregated_types(name)
+            && let Some(installed) = Extension::of_type(*ty).and_then(|own| catalog.extension(database_id, own.name))
             && catalog.schema(database_id, schema).is_some_and(|schema| schema.id == installed.schema_id)
         {
-            return self.require_types().map(|()| (only.expr.ty.base == ty).then_some(name));
+            return self.require_types().map(|()| types.contains(&only.expr.ty.base).then_some(name));
         }
         Ok(None)
     }

@@ -29,6 +29,11 @@ impl Catalog {
         installed.flat_map(|extension| self.extension_types(extension.id)).find(|ty| ty.typname() == name)
     }
 
+    /// Whether an extension in a schema [reserves](Extension::reserved_types) the name of a type.
+    pub fn is_reserved_type_name(&self, schema_id: u32, name: &str) -> bool {
+        self.extension_type_in(schema_id, name).is_some_and(|ty| !ty.needs_version_6())
+    }
+
     /// The extension that provides a type in a database.
     pub fn extension_of_type(&self, database_id: u32, ty: PgType) -> Option<&Arc<ExtensionDescriptor>> {
         ty.is_from_extension().then(|| self.extension(database_id, Extension::of_type(ty)?.name))?

@@ -277,7 +277,8 @@ fn names(catalog: &Catalog, id: u32) -> BTreeSet<Bytes> {
         Descriptor::Cast(cast) => signature(CastDescriptor::STORED_NAME, vec![cast.source, cast.target]),
         Descriptor::Extension(extension) => {
             let database = catalog.schema_by_id(schema).map_or(0, |schema| schema.database_id);
-            let types = catalog.extension_types(id).map(|ty| key(Namespace::Relation, schema, ty.typname()));
+            let types = crate::Extension::named(&extension.name).into_iter().flat_map(crate::Extension::reserved_types);
+            let types = types.map(|ty| key(Namespace::Relation, schema, ty.typname()));
             return types.chain([key(Namespace::Extension, database, &extension.name)]).collect();
         }
         Descriptor::Schema(schema) => key(Namespace::Schema, schema.database_id, &schema.name),

@@ -82,11 +82,11 @@ impl Accumulator {
             (Kind::Array | Kind::OrderedSet | Kind::RangeUnion, value) => {
                 *value = Datum::array(function.args[0].base, std::mem::take(args))
             }
-            (Kind::Average, sums) if function.result.base == PgType::PgVector => vector::accumulate(sums, &args[0])?,
+            (Kind::Average, sums) if function.result.base.is_embedding() => vector::accumulate(sums, &args[0])?,
             (Kind::Xml, Datum::Text(all)) => sql_xml::append(all, sql_xml::markup(&args[0])),
             (Kind::Xml, all) => *all = Datum::Text(sql_xml::markup(&args[0]).to_owned()),
             (_, value @ Datum::Null) => *value = args.swap_remove(0),
-            (Kind::Sum, sum) if function.result.base == PgType::PgVector => *sum = vector::add(sum, &args[0])?,
+            (Kind::Sum, sum) if function.result.base.is_embedding() => *sum = vector::add(sum, &args[0])?,
             (Kind::Sum, sum @ Datum::Special(_)) => *sum = add_money(sum, &args[0])?,
             (Kind::Sum | Kind::Average, sum) => *sum = arithmetic(BinaryOperator::Add, sum, &args[0])?,
             (Kind::Min, least) if compare(&args[0], least).is_le() => *least = args.swap_remove(0),
@@ -207,7 +207,7 @@ impl Accumulator {
                 .map(Datum::Int8)
                 .map_err(|_| SqlError::new(code::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range")),
             (Kind::Sum, _) => Ok(sum(value)),
-            (Kind::Average, PgType::PgVector) => vector::average(&value, count),
+            (Kind::Average, ty) if ty.is_embedding() => vector::average(ty, &value, count),
             // Unlike a sum, an average starts from positive zero.
             (Kind::Average, _) if matches!(value, Datum::Float8(0.0)) => Ok(Datum::Float8(0.0)),
             (Kind::Average, _) => arithmetic(BinaryOperator::Divide, &sum(value), &Datum::Int8(count)),

@@ -42,7 +42,7 @@ pub(super) fn hidden_comparison(context: &Context, types: [PgType; 2]) -> Option
 fn provider(name: &str, types: &[PgType]) -> Option<&'static str> {
     let extension = match (name, types) {
         ("=" | "<>" | "<" | "<=" | ">" | ">=", &[left, right]) => Extension::of_type(compared_type([left, right])?),
-        (_, &[only]) if Extension::aggregated_type(name) == Some(only) => Extension::of_type(only),
+        (_, &[only]) if Extension::aggregated_types(name).contains(&only) => Extension::of_type(only),
         ("uuid_generate_v4", []) => Extension::of_function(name),
         _ if sql_functions::is_trigram_operator(name)
             && types.iter().all(|ty| ty.is_string() || *ty == PgType::Citext) =>

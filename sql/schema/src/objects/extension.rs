@@ -149,7 +149,7 @@ fn check_names_are_free(catalog: &Catalog, extension: &Extension, schema_id: u32
         }
     }
 
-    match extension.pg_types().find_map(|ty| catalog.type_in(schema_id, ty.typname())) {
+    match extension.reserved_types().find_map(|ty| catalog.type_in(schema_id, ty.typname())) {
         Some(taken) => Err(SqlError::new(code::DUPLICATE_OBJECT, format!("type \"{}\" already exists", taken.name))),
         None => Ok(()),
     }

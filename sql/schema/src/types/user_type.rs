@@ -124,7 +124,7 @@ pub(crate) async fn type_of_table(ddl: &mut Ddl<'_>, name: &ObjectName) -> Resul
 /// Refuses to give a table a name that a type has: in PostgreSQL each table is a type too.
 pub(crate) fn check_no_type(catalog: &Catalog, schema_id: u32, name: &str) -> Result<(), SqlError> {
     let hint = "A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.";
-    let is_taken = catalog.type_in(schema_id, name).is_some() || catalog.extension_type_in(schema_id, name).is_some();
+    let is_taken = catalog.type_in(schema_id, name).is_some() || catalog.is_reserved_type_name(schema_id, name);
     if is_taken { Err(type_exists(name).hint(hint)) } else { Ok(()) }
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn check_indexable(catalog: &Catalog, column: &ColumnDescriptor) -> R
 pub(crate) fn check_name_is_free(catalog: &Catalog, ty: &TypeDescriptor) -> Result<(), SqlError> {
     match (catalog.type_in(ty.schema_id, &ty.name), catalog.relation(ty.schema_id, &ty.name)) {
         (Some(_), _) | (_, Some(RelationRef::Table(_))) => Err(type_exists(&ty.name)),
-        _ if catalog.extension_type_in(ty.schema_id, &ty.name).is_some() => Err(type_exists(&ty.name)),
+        _ if catalog.is_reserved_type_name(ty.schema_id, &ty.name) => Err(type_exists(&ty.name)),
         (_, Some(_)) if ty.pg_type().is_row() => Err(exists_already(&ty.name)),
         _ => Ok(()),
     }

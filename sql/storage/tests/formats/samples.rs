@@ -97,7 +97,7 @@ fn literals(ty: PgType) -> &'static [&'static str] {
         Ltree => &["top.Öl_1", ""],
         Lquery => &["a.*{1,2}.!b@|c*"],
         Ltxtquery => &["a & !(b% | c)"],
-        PgVector => &["[1.5,-2,-0]"],
+        PgVector | HalfVector => &["[1.5,-2,-0]"],
         Ean13 | Isbn | Isbn13 => &["9780306406157", "9780306406157!"],
         Ismn | Ismn13 => &["M-1234-5678-5"],
         Issn | Issn13 => &["0378-5955"],

@@ -56,7 +56,7 @@ pub(crate) trait BaseType {
     }
 
     /// The typmod for the list in `name(…)`; `None` if the type takes no such list.
-    fn modifier(&self, _list: &[String]) -> Option<Result<i32>> {
+    fn modifier(&self, _list: &[String], _ty: PgType) -> Option<Result<i32>> {
         None
     }
 

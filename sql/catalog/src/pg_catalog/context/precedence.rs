@@ -32,7 +32,7 @@ impl Context {
     pub fn precedence(&self, routine: &RoutineDescriptor, given: &[PgType], body: Option<u32>) -> Precedence {
         let extension = Extension::of_function(&routine.name).filter(|_| !Extension::is_always_there(&routine.name));
         // An upgrade does not install such an extension, so it cannot change the meaning of a name.
-        let is_optional = extension.is_some_and(|extension| extension.needs_version_5);
+        let is_optional = extension.is_some_and(|extension| extension.came_with(&routine.name));
         let rules = self.catalog.name_rules(&self.session).within(body);
         // A qualified call can mean an extension's function too, and another role's function must not take it.
         let is_added = !is_optional
