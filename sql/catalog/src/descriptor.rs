@@ -57,7 +57,7 @@ pub use event_trigger::{DdlEvent, EventTriggerDescriptor};
 pub use header::{CatalogObject, Header, HeaderMut, Kind, Parent};
 pub use hierarchy::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
 pub use index::{FIRST_INDEX_ID, IndexColumn, IndexDescriptor, PartitionDescriptor};
-pub use index_method::IndexMethod;
+pub use index_method::{IndexKind, IndexMethod};
 pub use kind::RelationKind;
 pub use locale::{Locale, TextRules};
 pub use naming::{IndexScope, NamedObject, RoutineTimes, ScopeEntry};

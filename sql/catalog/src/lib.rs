@@ -105,7 +105,7 @@ pub use captures::{
 pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,
-    ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexMethod, Locale, NotNullConstraint,
+    ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexKind, IndexMethod, Locale, NotNullConstraint,
     NotNullOptions, OnCommit, PartitionDescriptor, RangeDefinition, ReferentialAction, RelationKind, SchemaDescriptor,
     SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition,
     TypeDescriptor, Updatability, ViewDefinition,

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
-use crate::descriptor::{ColumnDescriptor, IndexDescriptor, IndexMethod};
+use crate::descriptor::{ColumnDescriptor, IndexDescriptor, IndexKind, IndexMethod};
 
 /// The OIDs of pseudo-types.
 const ANY_ARRAY: u32 = 2277;
@@ -100,19 +100,24 @@ impl OperatorClass {
         }
     }
 
-    /// The class of a key column. An exclusion constraint on an ordered index may also have B-tree classes.
+    /// The class of a key column. An exclusion constraint on an ordered index may also have B-tree classes, and the
+    /// prefix of a vector index has only those.
     ///
     /// # Errors
     /// As [`OperatorClass::find`].
     pub fn of_column(index: &IndexDescriptor, column: &ColumnDescriptor) -> Result<&'static OperatorClass, SqlError> {
         let find = |method| Self::find(method, column.ty, index.operator_class(column.id));
+        if index.kind() == IndexKind::Vector && index.columns.last().is_some_and(|last| last.column_id != column.id) {
+            return find(IndexMethod::Btree);
+        }
         find(index.declared_method()).or_else(|error| find(index.method).or(Err(error)))
     }
 
     /// The class of a key column, if the index needs its extension. An exclusion constraint compares scalars without
     /// `btree_gist`, as in earlier releases.
     pub fn needing_extension(index: &IndexDescriptor, column: &ColumnDescriptor) -> Option<&'static OperatorClass> {
-        let may_need = index.operator_class(column.id).is_some() || (index.is_inverted() && index.exclusion.is_none());
+        let may_need =
+            index.operator_class(column.id).is_some() || (!index.kind().has_value_keys() && index.exclusion.is_none());
         may_need.then(|| Self::of_column(index, column).ok())?.filter(|class| class.extension.is_some())
     }
 

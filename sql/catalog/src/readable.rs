@@ -204,8 +204,7 @@ fn take_bucket(index: &IndexDescriptor, rest: &mut &[u8]) -> Option<u64> {
 fn key_columns(table: &Table, index: &IndexDescriptor, rest: &mut &[u8]) -> Vec<(KeyColumn, Datum)> {
     let behind = if index.index_id == table.primary.index_id { &[][..] } else { table.primary.declared_columns() };
     let mut values = Vec::new();
-    // A term is no value of its column.
-    let readable = if index.is_inverted() { index.implicit_columns } else { usize::MAX };
+    let readable = if index.kind().has_value_keys() { usize::MAX } else { index.implicit_columns };
     for part in index.columns.iter().chain(behind).take(readable) {
         let Some(position) = table.position_of_id(part.column_id).filter(|_| !rest.is_empty()) else { break };
         let ty = table.columns[position].ty;

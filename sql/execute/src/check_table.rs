@@ -24,11 +24,12 @@ use sql_types::Datum;
 use txn::{GetOptions, KeyValue, LockStrength, ScanRequest};
 
 use crate::Running;
-use crate::codec::{Entry, decode_row, index_entries, row_key, row_key_of_entry};
+use crate::codec::{Entry, decode_row, row_key, row_key_of_entry};
 use crate::dml::exclusion::ExclusionCheck;
 use crate::dml::foreign_key::ForeignKey;
 use crate::dml::partition_key::PartitionConstraint;
 use crate::dml::rules::Rules;
+use crate::index_kind::{ExpectedEntries, row_key_of};
 use crate::large_values::{PageLoader, ValueLoader};
 use crate::regional::Duplicates;
 
@@ -46,8 +47,9 @@ const PROBLEMS_MAX: usize = 10_000;
 pub async fn check_table(running: &Running, table: &Arc<Table>) -> Result<Vec<Row>, SqlError> {
     let rules = &Rules::of_valid(table, running.functions())?;
     let partition = PartitionConstraint::bind(table, running.functions())?;
-    let (problems, found_entries) = (Vec::new(), BTreeMap::new());
-    let mut check = Check { running, table, rules, partition, problems, found_entries, slice: TimeSlice::begin() };
+    let (problems, found_entries, expected) = (Vec::new(), BTreeMap::new(), ExpectedEntries::new(running, table));
+    let mut check =
+        Check { running, table, rules, partition, expected, problems, found_entries, slice: TimeSlice::begin() };
     for index in table.all_indexes() {
         let mut requested_bytes = 0;
         let mut large_values = PageLoader::default();
@@ -89,6 +91,7 @@ struct Check<'a> {
     table: &'a Table,
     rules: &'a Rules,
     partition: PartitionConstraint,
+    expected: ExpectedEntries<'a>,
     problems: Vec<Row>,
     /// How many distinct entries the rows have found in each index, by its ID.
     found_entries: BTreeMap<u32, usize>,
@@ -108,10 +111,14 @@ impl Check<'_> {
                     "its values are outside the bounds of its partition".to_owned(),
                 );
             }
-            for index in &table.indexes {
-                expected.extend(index_entries(table, index, &row)?.map(|entry| (&found.key, index, entry)));
-            }
             rows.push((found.key.clone(), row));
+        }
+        for index in &table.indexes {
+            self.slice.give_way().await;
+            let entries = self.expected.of(index, &Vec::from_iter(rows.iter().map(|(_, row)| &row[..]))).await?;
+            for ((key, _), entries) in rows.iter().zip(entries) {
+                expected.extend(entries.into_iter().map(|entry| (key.clone(), index, entry)));
+            }
         }
         self.relations(rows).await?;
         let keys = expected.iter().map(|(.., entry)| entry.key.clone()).collect();
@@ -124,15 +131,15 @@ impl Check<'_> {
                 previous = key;
                 continue;
             }
-            let other = entry.map(|entry| row_key_of_entry(table, &entry));
+            let other = entry.filter(|_| index.kind().has_value_keys()).map(|entry| row_key_of_entry(table, &entry));
             if let Some(other) = other
                 && let Some(twin) = self.running.transaction.get(other.clone(), LockStrength::None).await?
                 && self.has_entry(index, KeyValue { key: other.clone(), value: twin }, &key).await?
             {
                 let detail = format!("{} has the same values in index \"{}\"", self.named(&other), index.name);
-                self.report("unique_violation", row, detail);
+                self.report("unique_violation", &row, detail);
             } else {
-                self.report("missing_index_entry", row, format!("it has no entry at {}", self.named(&key)));
+                self.report("missing_index_entry", &row, format!("it has no entry at {}", self.named(&key)));
             }
         }
         Ok(())
@@ -148,7 +155,7 @@ impl Check<'_> {
             self.slice.give_way().await;
             request.max_bytes = Shortcut::VerificationPages.next_page_bytes(PAGE_BYTES, &mut requested_bytes);
             let page = self.running.transaction.scan(&request).await?;
-            count += page.rows.len();
+            count += page.rows.iter().filter_map(|entry| row_key_of(self.table, index, entry)).count();
             let Some(rest) = page.resume else { break };
             request = request.resumed(rest);
         }
@@ -216,7 +223,8 @@ impl Check<'_> {
     }
 
     async fn entries(&mut self, index: &IndexDescriptor, page: &[KeyValue]) -> Result<(), SqlError> {
-        let keys: Vec<Bytes> = page.iter().map(|entry| row_key_of_entry(self.table, &entry.value)).collect();
+        let (page, keys): (Vec<_>, Vec<_>) =
+            page.iter().filter_map(|entry| Some((entry, row_key_of(self.table, index, entry)?))).unzip();
         let mut at = 0;
         while at < keys.len() {
             for row in self.running.transaction.get_within(&keys[at..], GetOptions::default(), PAGE_BYTES).await? {
@@ -235,13 +243,16 @@ impl Check<'_> {
     }
 
     /// Whether a stored row can be read, and should have an entry at this key.
-    async fn has_entry(&self, index: &IndexDescriptor, stored: KeyValue, key: &Bytes) -> Result<bool, SqlError> {
+    async fn has_entry(&mut self, index: &IndexDescriptor, stored: KeyValue, key: &Bytes) -> Result<bool, SqlError> {
         let row = match ValueLoader::new(&self.running.transaction).decode_indexed(self.table, stored).await {
             Err(error) if error.code == code::DATA_CORRUPTED => return Ok(false),
             row => row?,
         };
-        let entries = self.complete(Ok(row)).await.and_then(|row| index_entries(self.table, index, &row));
-        Ok(entries.is_ok_and(|mut entries| entries.any(|entry| entry.key == *key)))
+        let Ok(row) = self.complete(Ok(row)).await else { return Ok(false) };
+        match self.expected.of(index, &[&row]).await {
+            Err(error) if matches!(&error.code[..2], "22" | "54") => Ok(false),
+            entries => Ok(entries?.iter().flatten().any(|entry| entry.key == *key)),
+        }
     }
 
     /// Adds the virtual columns.

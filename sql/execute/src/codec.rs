@@ -182,7 +182,8 @@ pub fn is_indexed(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> bool
             .is_none_or(|position| row[position] == Datum::Bool(true))
 }
 
-/// A row's entries in an index, which may be the primary one, in the order of their keys. REQUIRES: its virtual columns are computed.
+/// A row's entries in an index, which may be the primary one, in the order of their keys. Those of an index that
+/// [moves entries](sql_catalog::IndexKind::moves_entries) hold only for its build. REQUIRES: its virtual columns are computed.
 ///
 /// # Errors
 /// 54000 when a key is larger than the engine's.
@@ -212,10 +213,9 @@ fn unchecked_entries(
     row: &[Datum],
     form: JsonbForm,
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
-    let (only, several) = match index.is_inverted() {
-        true => (None, guarded(|| inverted_entries(table, index, row))?),
-        false if index.index_id == table.primary.index_id => (Some(row_entry(table, row, form)?), Vec::new()),
-        false => (index_entry(table, index, row)?, Vec::new()),
+    let (only, several) = match index.index_id == table.primary.index_id {
+        true => (Some(row_entry(table, row, form)?), Vec::new()),
+        false => crate::index_kind::initial_entries(table, index, row)?,
     };
     Ok(only.into_iter().chain(several))
 }
@@ -260,14 +260,12 @@ fn whole_term(table: &Table, index: &IndexDescriptor, column: usize, row: &[Datu
     Ok(ordered_term(&key))
 }
 
-fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Vec<Entry>, SqlError> {
+pub(crate) fn inverted_entries(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<Vec<Entry>, SqlError> {
     check_versions(index)?;
     if !is_indexed(table, index, row) {
         return Ok(Vec::new());
     }
-    let (mut entries, mut value) = (Vec::new(), Vec::new());
-    put_key_columns(&mut value, table, &table.primary, row)?;
-    let value = Bytes::from(value);
+    let (mut entries, value) = (Vec::new(), Bytes::from(primary_key(table, row)?));
     let index_prefix = key_prefix(table, index, table.region_position().map(|position| &row[position]))?;
     let combined = table.combined_columns(index).filter(|(equal, _)| !equal.is_empty());
     let own = (0..index.declared_columns().len()).map(|column| (Vec::new(), column));
@@ -296,8 +294,7 @@ pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum])
     let mut key = table.keys(index).prefix();
     put_key_columns(&mut key, table, index, row)?;
     let mut key = table.keys(index).stored(key);
-    let mut value = Vec::with_capacity(16);
-    put_key_columns(&mut value, table, &table.primary, row)?;
+    let value = primary_key(table, row)?;
     let has_null = index
         .columns
         .iter()
@@ -310,6 +307,12 @@ pub(crate) fn index_entry(table: &Table, index: &IndexDescriptor, row: &[Datum])
     }
     check_size(&key, table, index)?;
     Ok(Some(Entry { key: key.into(), value: value.into(), is_exclusive }))
+}
+
+/// The columns of a row's key, as entries refer to them. See [`row_key_of_entry`].
+pub(crate) fn primary_key(table: &Table, row: &[Datum]) -> Result<Vec<u8>, SqlError> {
+    let mut key = Vec::with_capacity(16);
+    put_key_columns(&mut key, table, &table.primary, row).map(|()| key)
 }
 
 fn check_versions(index: &IndexDescriptor) -> Result<(), SqlError> {

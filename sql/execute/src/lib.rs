@@ -23,6 +23,7 @@ mod engine;
 pub mod executor;
 mod external_sort;
 mod index_backfill;
+pub mod index_kind;
 mod index_load;
 mod index_scan;
 mod kept_rows;
@@ -45,6 +46,7 @@ mod step_rows;
 mod temp_file;
 mod transaction_id;
 mod vanished;
+pub mod vector;
 
 pub use actor::Actor;
 pub use changed_rows::{ChangedRows, RowWatches};

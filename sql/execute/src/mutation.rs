@@ -13,4 +13,8 @@ clock::mutants! {
     SubqueryCache = "shortcut-subquery-cache",
     /// A search that starts in the gateway's region never reads the others.
     LocalMissIsFinal = "local-miss-is-final",
+    /// A leaf of a vector index can be removed while a writer that has chosen it is still open.
+    VectorWriterSkipsFence = "vector-writer-skips-fence",
+    /// A vector search ignores the leaves whose entries are being moved.
+    VectorSearchSkipsDraining = "vector-search-skips-draining",
 }

@@ -30,10 +30,14 @@ use crate::profile::Profile;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::{SpillSpace, TempFileOptions};
 use crate::step_rows::{StepRows, TransitionRows};
+use crate::vector;
 
 /// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
 const WORKERS_MAX: usize = 32;
 const BYTES_A_WORKER: usize = 32 << 20;
+
+/// The cache of vector indexes may take this part of a node's memory.
+const VECTOR_CACHE_DIVISOR: usize = 16;
 
 /// What the statements of a node share.
 pub struct Resources {
@@ -60,6 +64,9 @@ pub struct Resources {
     pub(crate) child_searches: sql_plan::foreign_key::ChildSearches,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
+    pub(crate) vectors: vector::Cache,
+    /// The upkeep that vector indexes need.
+    pub vector_upkeep: Arc<vector::Queue>,
     pub(crate) system_rows: sql_pg_catalog::RowCache,
     /// A permit for each worker of a parallel scan, join or aggregate.
     pub(crate) workers: Arc<Semaphore>,
@@ -99,6 +106,8 @@ impl Resources {
             engine,
             system_rows: sql_pg_catalog::RowCache::default(),
             columns: ColumnCache::new(column_cache, temp_files.is_encrypted, tasks.clone()),
+            vectors: vector::Cache::new(node_memory_bytes / VECTOR_CACHE_DIVISOR),
+            vector_upkeep: Arc::default(),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),
         })

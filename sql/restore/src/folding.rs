@@ -26,7 +26,7 @@ pub(crate) fn needs_validation(catalog: &Catalog, old: &Table, new: &Table) -> b
 /// Whether an index's entries may differ under the new folding.
 pub(crate) fn changes_entries(catalog: &Catalog, old: &Table, new: &Table, index: &IndexDescriptor) -> bool {
     old.text_rules.folding != new.text_rules.folding
-        && (index.is_inverted() || new.columns.iter().any(|column| holds_citext(catalog, column.ty)))
+        && (index.kind().has_terms() || new.columns.iter().any(|column| holds_citext(catalog, column.ty)))
 }
 
 /// Converts the citext values in the rows of one table.

@@ -8,6 +8,7 @@ mod replication_health;
 mod session_view;
 mod slot_cluster;
 mod statistics;
+mod vector_upkeep;
 
 pub use replication_health::{ReplicationHealth, SlotHealth, StreamHealth};
 pub(crate) use session_view::view_of;
@@ -242,6 +243,7 @@ impl Shared {
         garbage::start(shared);
         replication_health::start(shared);
         statistics::start(shared);
+        vector_upkeep::start(shared);
     }
 
     /// The services that schema changes use.

@@ -194,6 +194,12 @@ shortcuts! {
     SubqueryUnnesting = "subquery-unnesting",
     /// Inputs that are needed whole prefer table scans and hash joins.
     BulkReads = "bulk-reads",
+    /// The nearest rows of a large table are found with a vector index. Its results are approximate beyond 40 rows.
+    VectorSearch = "vector-search",
+    /// A vector index splits large leaves and inner nodes. When forced, it splits tiny ones.
+    VectorSplits = "vector-splits",
+    /// A node caches the inner nodes, centroids and leaves of vector indexes.
+    VectorCache = "vector-cache",
     /// Table rows are fetched only after a limit.
     LateFetch = "late-fetch",
 

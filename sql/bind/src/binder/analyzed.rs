@@ -19,7 +19,7 @@ impl Binder<'_> {
         let item = self.item_of(table, &columns);
 
         let is_key = |id: u32| {
-            let indexes = table.indexes.iter().filter(|index| !index.is_inverted());
+            let indexes = table.indexes.iter().filter(|index| index.kind().has_value_keys());
             indexes.flat_map(|index| &index.columns).any(|part| part.column_id == id)
         };
         let mut bound = Vec::new();
@@ -32,6 +32,18 @@ impl Binder<'_> {
 
         bound.extend(self.object_expressions(table, item, |_, stored| is_built_in(stored))?);
         Ok(bound)
+    }
+
+    /// The value of a stored or an indexed column, without binding the table's other expressions.
+    /// REQUIRES: as [`Binder::analyzed_expressions`].
+    pub fn indexed_value(&mut self, table: &Arc<Table>, position: usize) -> Result<Expr> {
+        let (columns, column) = (self.row_of(table), &table.columns[position]);
+        if !column.is_virtual() {
+            return Ok(Expr::column(position, column.full_type()));
+        }
+
+        let item = self.item_of(table, &columns);
+        self.virtual_column(table, &item, column, &self.context.session.in_default_style(), false)
     }
 
     /// The expressions of statistics objects that have been analyzed, over the columns of an item.

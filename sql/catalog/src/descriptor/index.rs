@@ -2,10 +2,11 @@
 
 use kv_types::zone::ZoneOptions;
 use serde::{Deserialize, Serialize};
+use sql_extensions::vector::Distance;
 use sql_types::KeyCollation;
 
 use super::constraint::{Deferrability, Exclusion};
-use super::index_method::IndexMethod;
+use super::index_method::{IndexKind, IndexMethod};
 
 /// The place of a new table's primary index; all others are OIDs that were drawn for them.
 pub const FIRST_INDEX_ID: u32 = 1;
@@ -83,7 +84,7 @@ pub struct IndexDescriptor {
     /// for an `index_id`, so the span is placed and backed up for as long as it can have values.
     #[serde(rename = "has_large_value_span", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_large_value_span: bool,
-    /// Storage parameters. They are shown, and have no effect.
+    /// Storage parameters. They are shown, and only `lists` has an effect.
     #[serde(rename = "options", default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,
     /// Parts of it that can have zones of their own.
@@ -161,9 +162,22 @@ impl IndexDescriptor {
         self.columns.iter().map(|part| part.column_id).chain(self.predicate)
     }
 
-    /// Whether its entries are those of its columns' terms, any number a row, rather than in the order of its columns.
-    pub fn is_inverted(&self) -> bool {
-        self.method.is_inverted()
+    /// Its structure.
+    pub fn kind(&self) -> IndexKind {
+        self.method.kind()
+    }
+
+    /// Of a vector index: the columns that select a tree, the column of the vectors, and their distance.
+    pub fn vector_parts(&self) -> Option<(&[IndexColumn], u32, Distance)> {
+        let (last, prefix) = self.columns.split_last().filter(|_| self.kind() == IndexKind::Vector)?;
+        // The only default class is Euclidean.
+        let distance = self.operator_class(last.column_id).map_or(Some(Distance::L2), Distance::of_class)?;
+        Some((prefix, last.column_id, distance))
+    }
+
+    /// The value of a numeric storage parameter, if it is set.
+    pub fn numeric_option(&self, name: &str) -> Option<f64> {
+        self.options.iter().find(|(own, _)| own == name)?.1.trim().parse().ok()
     }
 
     /// The operator class that was declared for the column of this ID, unless that is the default one.

@@ -128,7 +128,7 @@ impl IndexDescriptor {
 
         let TableLocality::ByRow(column_id) = *locality else { return };
         let region = IndexColumn::ascending(column_id);
-        if self.columns.first() != Some(&region) || self.is_inverted() {
+        if self.columns.first() != Some(&region) || !self.kind().has_value_keys() {
             self.columns.insert(0, region);
             self.implicit_columns = 1;
         }

@@ -201,7 +201,7 @@ impl Sample {
 
     /// Adds the common terms of the inverted indexes whose first column has statistics.
     fn add_terms(&self, table: &Table, statistics: &mut TableStatistics, target: usize) -> Result<(), SqlError> {
-        for index in table.indexes.iter().filter(|index| index.is_inverted() && !table.has_deep_jsonb(index)) {
+        for index in table.indexes.iter().filter(|index| index.kind().has_terms() && !table.has_deep_jsonb(index)) {
             let kind = table.term_kind(index, 0);
             let id = index.declared_columns()[0].column_id;
             let Some((position, column)) = table.position_of_id(id).zip(statistics.columns.get(&id)) else { continue };

@@ -215,7 +215,7 @@ fn column(golden: &mut Golden) -> ColumnDescriptor {
 }
 
 fn index(golden: &mut Golden) -> IndexDescriptor {
-    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist, Spgist, Brin, Bloom));
+    golden.json_variants(variants!(IndexMethod: Btree, Hash, Gin, Gist, Spgist, Brin, Bloom, Hnsw, Ivfflat));
     golden.json_variants(variants!(Deferrability: NotDeferrable, InitiallyImmediate, InitiallyDeferred));
 
     let spans = vec![(vec![1], vec![2])];

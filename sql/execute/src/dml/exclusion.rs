@@ -238,7 +238,7 @@ pub(super) fn search_conflicts<'t>(
     skipped: Bytes,
 ) -> Result<Search<'t>, SqlError> {
     let own = values_at(row, &table.declared_positions(index));
-    let Some(exclusion) = index.exclusion.as_ref().filter(|_| index.is_inverted()) else {
+    let Some(exclusion) = index.exclusion.as_ref().filter(|_| index.kind().has_terms()) else {
         let is_equal = |place: &usize| index.exclusion.as_ref().is_none_or(|own| own.operators[*place] == "=");
         return Search::new(table, index, &own[..(0..own.len()).take_while(is_equal).count()], skipped);
     };

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use sql_catalog::{ShadowState, Table};
+use sql_catalog::{IndexDescriptor, ShadowState, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
 use sql_types::Datum;
@@ -13,8 +13,10 @@ use sql_types::Datum;
 use super::exclusion::{note_new_entry, unique_violation};
 use super::pending::Pending;
 use super::rules::Rules;
+use super::writer::changes_index;
 use crate::Running;
 use crate::codec::{check_indexable, decode_row, index_entries, moved_key, row_key, row_value};
+use crate::index_kind::MovableEntries;
 
 /// A row before and after a write; `None` where it does not exist.
 pub(super) type Write<'r> = (Option<&'r [Datum]>, Option<&'r [Datum]>);
@@ -38,11 +40,14 @@ pub(super) async fn maintain(
         }
         (Some(state), Some(rules)) => {
             let writer = ShadowWriter { running, public: table, rules };
-            let written = match state {
-                ShadowState::WriteOnly => writer.write(writes, pending).await,
-                _ => writer.delete_only(writes).await,
+            let written = async {
+                match state {
+                    ShadowState::WriteOnly => writer.write(writes, pending).await?,
+                    _ => writer.delete_only(writes).await?,
+                }
+                Box::pin(writer.write_movable(writes, state == ShadowState::WriteOnly)).await
             };
-            written.map_err(|error| error.of_unfinished_change(table.id))
+            written.await.map_err(|error| error.of_unfinished_change(table.id))
         }
         (Some(_), None) => Err(SqlError::internal("the rules of a table's shadow are not bound")),
         (None, _) => Ok(()),
@@ -81,7 +86,7 @@ impl ShadowWriter<'_> {
             let mut stale = self.possible_entries(*old).await?;
             if let Some(new) = new {
                 let row = self.admit(new, pending).await?;
-                for index in &table.indexes {
+                for index in fixed_indexes(table) {
                     check_indexable(table, index, &row)?;
                     for entry in index_entries(table, index, &row)? {
                         match stale.remove(&entry.key) {
@@ -139,15 +144,44 @@ impl ShadowWriter<'_> {
         let mut row = self.convert(row)?;
         let mut entries = BTreeMap::new();
         let computed = self.rules.compute_virtual(self.running, &mut row).await.and_then(|()| {
-            table.indexes.iter().try_for_each(|index| {
+            fixed_indexes(table).try_for_each(|index| {
                 entries.extend(index_entries(table, index, &row)?.map(|entry| (entry.key, entry.value)));
                 Ok(())
             })
         });
-        match computed {
-            Err(error) if !error.code.starts_with("22") && error.code != code::PROGRAM_LIMIT_EXCEEDED => Err(error),
-            _ => Ok(entries),
+        unless_unindexable(computed).map(|_| entries)
+    }
+
+    /// Maintains the indexes that move their entries. Upkeep may begin before they are published, and ends after they are dropped.
+    async fn write_movable(&self, writes: &[Write<'_>], adds: bool) -> Result<(), SqlError> {
+        let table = &*self.rules.table;
+        let indexes = Vec::from_iter(table.indexes.iter().filter(|index| index.kind().moves_entries()));
+        if indexes.is_empty() {
+            return Ok(());
         }
+
+        let mut rows = Vec::new();
+        for (old, new) in writes {
+            rows.push((self.indexable(*old).await?, self.indexable(*new).await?));
+        }
+
+        let mut movable = MovableEntries::default();
+        for ((old, new), index) in rows.iter().flat_map(|rows| indexes.iter().map(move |index| (rows, *index))) {
+            let changes = |old, new| [index, &table.primary].iter().any(|own| changes_index(table, own, old, new));
+            if old.as_deref().zip(new.as_deref()).is_none_or(|(old, new)| changes(old, new)) {
+                movable.removed.extend(old.as_deref().map(|old| (index, old)));
+                movable.added.extend(new.as_deref().filter(|_| adds).map(|new| (index, new)));
+            }
+        }
+        movable.remove(self.running, table).await?;
+        movable.add(self.running, table).await
+    }
+
+    /// A row in the shadow's layout and with its virtual columns, unless those cannot be computed.
+    async fn indexable(&self, row: Option<&[Datum]>) -> Result<Option<Row>, SqlError> {
+        let Some(row) = row else { return Ok(None) };
+        let mut row = self.convert(row)?;
+        Ok(unless_unindexable(self.rules.compute_virtual(self.running, &mut row).await)?.map(|()| row))
     }
 
     /// Reads a row as the shadow would read it from storage, with added and widened columns.
@@ -165,5 +199,18 @@ impl ShadowWriter<'_> {
             }
         }
         Ok(txn::Error::KeyExists(key).into())
+    }
+}
+
+/// The indexes whose entries follow from the rows alone.
+fn fixed_indexes(table: &Table) -> impl Iterator<Item = &IndexDescriptor> {
+    table.indexes.iter().filter(|index| !index.kind().moves_entries())
+}
+
+/// `None` for the errors that only say that a row cannot be indexed.
+fn unless_unindexable<T>(result: Result<T, SqlError>) -> Result<Option<T>, SqlError> {
+    match result {
+        Err(error) if error.code.starts_with("22") || error.code == code::PROGRAM_LIMIT_EXCEEDED => Ok(None),
+        result => result.map(Some),
     }
 }

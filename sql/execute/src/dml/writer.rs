@@ -12,8 +12,8 @@ use sql_functions::FunctionContext;
 use sql_stats::Counter;
 use sql_types::Datum;
 
-use self::entries::{Claim, changes_index, first_repeated, writes_of};
-pub(super) use self::entries::{Deletion, Entries, Replacement};
+use self::entries::{Claim, first_repeated, writes_of};
+pub(super) use self::entries::{Deletion, Entries, Replacement, changes_index};
 use super::bulk_load::BulkLoad;
 use super::capture::{Change, record};
 use super::exclusion::{note_new_entry, unique_violation};
@@ -26,6 +26,7 @@ use super::triggers::Turn;
 use crate::Running;
 use crate::codec::{index_entries, row_key};
 use crate::cursor_position::Departure;
+use crate::index_kind::MovableEntries;
 use crate::large_values::{Reference, value_key};
 
 /// References that are looked up before the end of their statement.
@@ -62,13 +63,14 @@ impl<'a> Writer<'a> {
             self.queue_exclusions(None, row)?;
         }
 
-        let Entries { claims, puts, .. } = entries;
+        let Entries { claims, puts, movable, .. } = entries;
         if self.put_unchecked(&claims, &puts)? {
             self.running.transaction.limit_assumptions().await?;
         } else if let Some(taken) = self.put(&claims, puts).await? {
             self.duplicate_at = rows.iter().position(|row| std::ptr::eq(&row[..], taken.row));
             return Err(self.violation(taken));
         }
+        movable.add(self.running, self.table).await?;
 
         record(self.running, &self.rules.table, rows.iter().map(|row| Change::insert(row))).await?;
         self.count(Counter::Inserted, rows.len());
@@ -100,12 +102,12 @@ impl<'a> Writer<'a> {
         for key in &entries.stale {
             self.running.transaction.delete(key.clone()).await?;
         }
-        Ok(())
+        entries.movable.remove(self.running, self.table).await
     }
 
     /// The second half: writes the new rows. Fails with 23505 if one of their unique keys exists.
     pub(super) async fn occupy(&mut self, changes: &[Replacement], entries: Entries<'_>) -> Result<(), SqlError> {
-        let Entries { mut claims, puts, has_exchange, is_vacated, .. } = entries;
+        let Entries { mut claims, puts, movable, has_exchange, is_vacated, .. } = entries;
         if has_exchange {
             self.pending.note_exchange();
         }
@@ -121,6 +123,7 @@ impl<'a> Writer<'a> {
         if let Some(taken) = self.put(&claims, puts).await? {
             return Err(self.violation(taken));
         }
+        movable.add(self.running, self.table).await?;
 
         if has_exchange && !is_vacated {
             self.record_vacated(changes).await?;
@@ -158,6 +161,9 @@ impl<'a> Writer<'a> {
 
         record(self.running, &self.rules.table, rows.iter().map(|row| Change::delete(&row.old))).await?;
 
+        let movable = MovableEntries::of_deleted(self.table, rows.iter().map(|row| &row.old[..]));
+        movable.remove(self.running, self.table).await?;
+
         let key_events = KeyEvents::new(self.running, self.table, Command::Delete)?;
         self.count(Counter::Deleted, rows.len());
         for Deletion { key, old, large } in &*rows {
@@ -171,6 +177,9 @@ impl<'a> Writer<'a> {
         let old_rows = Vec::from_iter(rows.iter_mut().map(|row| row.old.as_mut_slice()));
         self.rules.recompute_old(self.running, old_rows).await?;
         record(self.running, &self.rules.table, rows.iter().map(|row| Change::delete(&row.old))).await?;
+
+        let movable = MovableEntries::of_deleted(self.table, rows.iter().map(|row| &row.old[..]));
+        movable.remove(self.running, self.table).await?;
 
         let key_events = KeyEvents::new(self.running, self.table, Command::Update)?;
         self.count(Counter::Deleted, rows.len());
@@ -189,7 +198,7 @@ impl<'a> Writer<'a> {
         moved_by: Option<u32>,
         key_events: &KeyEvents<'_>,
     ) -> Result<(), SqlError> {
-        for index in &self.table.indexes {
+        for index in self.table.indexes.iter().filter(|index| !index.kind().moves_entries()) {
             for entry in index_entries(self.table, index, row)? {
                 self.running.transaction.delete(entry.key).await?;
             }

@@ -156,7 +156,12 @@ impl<'p> Reader<'p> {
         self.regions = None;
     }
 
-    fn options(&self) -> GetOptions {
+    /// Counts rows that were found without it.
+    pub(super) fn count_rows(&mut self, rows: usize) {
+        self.count.rows += rows;
+    }
+
+    pub(super) fn options(&self) -> GetOptions {
         GetOptions {
             lock: self.lock,
             own_writes: self.own_writes,

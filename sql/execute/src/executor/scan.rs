@@ -20,6 +20,7 @@ use super::column_scan::ColumnScan;
 use super::cursor::{Batches, Opened, Operator};
 use super::{Execution, Reader, Result, aside, aside_async};
 use crate::columns::BatchBuilder;
+use crate::vector::Search;
 
 pub(super) async fn open<'p>(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Opened<'p>> {
     if let Some(assignment) = &run.assignment {
@@ -38,6 +39,8 @@ pub(super) struct TableScan<'p> {
     rel: &'p PhysicalPlan,
     scan: &'p Scan,
     reader: Reader<'p>,
+    /// Finds the rows instead of the reader, if the scan is of a vector index.
+    search: Option<Box<Search<'p>>>,
     conditions: &'p [Expr],
     decoders: Arc<Decoders>,
     /// The storage engine's, which is not counted as the query's when it is made, nor when it is dropped.
@@ -77,10 +80,16 @@ impl Decoders {
 impl<'p> TableScan<'p> {
     pub async fn new(rel: &'p PhysicalPlan, scan: &'p Scan, run: &mut Execution<'p>) -> Result<Self> {
         let mut reader = Reader::new(scan, LockStrength::None, run).await?;
+        let mut search = None;
         if rejects_all_rows(rel.unfiltered().0, run) {
             reader.finish();
+        } else if scan.access.nearest().is_some() {
+            search = Box::pin(run.vector_search(scan, reader.options())).await?;
         }
-        Ok(Self::resume(rel, scan, Arc::new(Decoders::new(rel, scan)), reader, Vec::new(), run))
+
+        let mut rows = Self::resume(rel, scan, Arc::new(Decoders::new(rel, scan)), reader, Vec::new(), run);
+        rows.search = search;
+        Ok(rows)
     }
 
     /// A scan that returns the rows of `page`, and then those of `reader`.
@@ -98,6 +107,7 @@ impl<'p> TableScan<'p> {
             rel,
             scan,
             reader,
+            search: None,
             conditions,
             decoders,
             page,
@@ -155,7 +165,7 @@ impl<'p> TableScan<'p> {
         if self.awaits_values() {
             return Box::pin(self.load_values(run)).await.map(|()| true);
         }
-        if self.reader.is_done() {
+        if self.is_read() {
             return Ok(false);
         }
         if self.at > 0 {
@@ -180,7 +190,12 @@ impl<'p> TableScan<'p> {
         }
 
         let account = self.account.as_deref();
-        let page = aside_async(account, self.reader.next()).await?;
+        let page = match &mut self.search {
+            Some(search) => aside_async(account, Box::pin(search.next()))
+                .await
+                .inspect(|page| self.reader.count_rows(page.len()))?,
+            None => aside_async(account, self.reader.next()).await?,
+        };
         aside(account, || (self.page, self.at) = (page, 0));
         run.spend(0).map(|()| true)
     }
@@ -222,6 +237,11 @@ impl<'p> TableScan<'p> {
             }
         }
         Ok(None)
+    }
+
+    /// Whether no page follows this one.
+    fn is_read(&self) -> bool {
+        self.reader.is_done() && self.search.as_ref().is_none_or(|search| search.is_done())
     }
 
     /// Whether the page has rows left, after [`TableScan::next_in_page`] has returned none.
@@ -270,13 +290,13 @@ impl<'p> Operator<'p> for TableScan<'p> {
             return columns.next_now(run);
         }
         let Some(at) = self.next_in_page(run)? else {
-            return Ok((self.reader.is_done() && !self.awaits_values()).then_some(false));
+            return Ok((self.is_read() && !self.awaits_values()).then_some(false));
         };
         self.decoders.rest.decode_into(&self.page[at].value, &mut run.row[self.scan.first..]).map(|()| Some(true))
     }
 
     fn rows_left_max(&self) -> Option<usize> {
-        self.reader.is_done().then(|| self.page.len() - self.at)
+        self.is_read().then(|| self.page.len() - self.at)
     }
 
     fn batches(&mut self) -> Option<&mut dyn Batches<'p>> {

@@ -12,11 +12,13 @@ use sql_functions::{FunctionContext, like_prefix};
 use sql_plan::physical::{Bound, Equal, Path, Scan};
 use sql_types::interval::DAY;
 use sql_types::{CastContext, Datum, PgType, TypeSettings, cast};
+use txn::GetOptions;
 
 use super::inverted::Intersection;
 use super::{Execution, Result};
 use crate::codec::{check_sortable, is_possible, put_key};
 use crate::regional::region_of;
+use crate::vector::Search;
 
 /// More spans than these take longer one by one than all that lies between them is likely to; unless the table is known to have so many
 /// rows for each.
@@ -56,18 +58,11 @@ impl<'p> Execution<'p> {
     /// have no spans, and are returned beside them.
     pub(super) async fn spans(
         &mut self,
-        Scan { source: tree::Scan { table, statistics, membership, .. }, access }: &'p Scan,
+        scan @ Scan { source: tree::Scan { table, statistics, .. }, access }: &'p Scan,
     ) -> Result<(Vec<Span>, Vec<Intersection>)> {
         let (mut spans, mut searches) = (Vec::new(), Vec::new());
-        if !access.key_tests.is_empty() && matches!(self.all_hold_now(&access.key_tests), Ok(false)) {
+        if self.is_pruned(scan) || access.nearest().is_some() {
             return Ok((spans, searches));
-        }
-        if let Some(membership) = membership {
-            // A value that cannot be computed prunes nothing. Its condition raises the error if a row reaches it.
-            let context = EvalContext { row: &self.row, ..self.running.eval_context() };
-            if membership.is_pruned(&|value| value.eval(&context).ok()) {
-                return Ok((spans, searches));
-            }
         }
 
         for path in &access.paths {
@@ -98,6 +93,37 @@ impl<'p> Execution<'p> {
             is_joined
         });
         Ok((spans, searches))
+    }
+
+    /// The search of a scan that reads a vector index. Such a scan has no spans.
+    pub(super) async fn vector_search(
+        &mut self,
+        scan: &'p Scan,
+        options: GetOptions,
+    ) -> Result<Option<Box<Search<'p>>>> {
+        let Some((path, query)) = scan.access.nearest().filter(|_| !self.is_pruned(scan)) else { return Ok(None) };
+        let mut prefixes = self.prefixes(&scan.table, path).await?;
+        prefixes.sort_unstable();
+        prefixes.dedup();
+
+        // A NULL offset leaves the sum undefined.
+        let wanted = &scan.access.wanted;
+        let wanted = self.row_count(wanted)?.or(self.row_count(&wanted[..wanted.len().min(1)])?).unwrap_or(usize::MAX);
+        let (index, query) = ((&scan.source.table, path.index_in(&scan.table)), self.eval(query).await?);
+        Ok(Some(Box::new(Search::open(self.running, index, &prefixes, query, wanted, options).await?)))
+    }
+
+    /// Whether parameters and outer columns rule out all rows of a scan.
+    fn is_pruned(&mut self, Scan { source, access }: &'p Scan) -> bool {
+        if !access.key_tests.is_empty() && matches!(self.all_hold_now(&access.key_tests), Ok(false)) {
+            return true;
+        }
+
+        // A value that cannot be computed prunes nothing. Its condition raises the error if a row reaches it.
+        source.membership.as_ref().is_some_and(|membership| {
+            let context = EvalContext { row: &self.row, ..self.running.eval_context() };
+            membership.is_pruned(&|value| value.eval(&context).ok())
+        })
     }
 
     /// A key for each combination of the values of a path's fixed columns.
@@ -187,7 +213,7 @@ impl<'p> Execution<'p> {
         }
         for bound in bounds {
             let compared = match bound {
-                Bound::NotNull | Bound::Search(..) => continue,
+                Bound::NotNull | Bound::Search(..) | Bound::Nearest(_) => continue,
                 Bound::Compare(by, values) => vec![(*by, self.eval_all(values).await?)],
                 Bound::Like(pattern) => like_bounds(&self.eval(pattern).await?),
             };

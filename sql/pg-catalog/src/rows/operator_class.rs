@@ -7,8 +7,9 @@ use sql_types::{Datum, PgType};
 use super::{Context, Rows, SystemTable, char, int2, oid, text};
 
 pub(super) fn pg_am(table: &SystemTable, context: &Context) -> Vec<Row> {
-    let (mut rows, method) = (Rows::new(table, ["oid", "amname", "amtype"]), IndexMethod::Bloom);
-    if context.catalog.extension(context.session.database_id, method.name()).is_some() {
+    let mut rows = Rows::new(table, ["oid", "amname", "amtype"]);
+    let is_installed = |name| context.catalog.extension(context.session.database_id, name).is_some();
+    for method in IndexMethod::ALL.into_iter().filter(|method| method.extension().is_some_and(is_installed)) {
         rows.push([oid(method.oid()), text(method.name()), text("i")]);
     }
     rows.finish()

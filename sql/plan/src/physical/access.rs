@@ -14,6 +14,7 @@
 //!
 //! The path that fixes most is taken, unless statistics say that another reads far less. They may be old, so they overrule nothing narrowly.
 
+mod kind;
 mod regions;
 mod search;
 
@@ -89,12 +90,23 @@ fn parts_of(arm: &Expr) -> &[Expr] {
 /// As [`choose`], for one index that may have a useful order. `None` if it may lack some of the rows.
 pub(super) fn along(scan: &Scan, index: Option<usize>, conditions: &mut Vec<Expr>) -> Option<Access> {
     let all = Vec::from_iter(conditions.iter());
-    if index.map(|at| &scan.table.indexes[at]).is_some_and(|index| index.is_inverted() || !scan.is_covered(index, &all))
+    if index
+        .map(|at| &scan.table.indexes[at])
+        .is_some_and(|index| !index.kind().has_value_keys() || !scan.is_covered(index, &all))
     {
         return None;
     }
     let (path, exact) = path_along(scan, index, &all);
     Some(by_path(scan, path, &exact, conditions))
+}
+
+/// The narrowest search that returns rows in approximately ascending order of one of these equal values.
+pub(super) fn nearest(scan: &Scan, conditions: &[Expr], values: &[Expr]) -> Option<Access> {
+    let all = &Vec::from_iter(conditions);
+    let of_index = |place| values.iter().find_map(|value| kind::for_nearest(scan, place, all, value));
+    let paths = (0..scan.table.indexes.len()).filter_map(of_index);
+    let path = paths.max_by_key(|path| (path.equal.len(), path.index_in(&scan.table).predicate.is_some()))?;
+    Some(Access { paths: vec![path], is_ordered: true, ..Access::default() })
 }
 
 /// Whether a path fixes and bounds all columns that another does.
@@ -164,7 +176,7 @@ pub(super) fn guard(access: &mut Access, conditions: &[Expr]) {
         for bound in &mut path.bounds {
             match bound {
                 Bound::Compare(_, keys) => keys.iter_mut().for_each(wrap),
-                Bound::Like(key) | Bound::Search(.., key) => wrap(key),
+                Bound::Like(key) | Bound::Search(.., key) | Bound::Nearest(key) => wrap(key),
                 Bound::NotNull => {}
             }
         }
@@ -197,7 +209,7 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
         Bound::Search(column, _, value) => {
             is_known(value) && !is_guessed((path.equal.len(), &path.index_in(&scan.table).declared_columns()[*column]))
         }
-        Bound::Like(_) | Bound::NotNull => false,
+        Bound::Like(_) | Bound::NotNull | Bound::Nearest(_) => false,
     };
     let used_columns = path.equal.len() + usize::from(!path.bounds.is_empty() && !path.is_search());
 
@@ -215,13 +227,7 @@ pub(super) fn whole_table(scan: &Scan, path: &Path) -> Access {
 
 /// The narrowest path, and the places of the conditions that it says exactly.
 fn best_path(scan: &Scan, conditions: &[&Expr]) -> (Path, Vec<usize>) {
-    let usable = (0..scan.table.indexes.len()).filter(|index| scan.is_covered(&scan.table.indexes[*index], conditions));
-    let secondary = usable.filter_map(|index| match scan.table.indexes[index].is_inverted() {
-        _ if scan.table.indexes[index].has_outdated_keys() || scan.table.indexes[index].is_invalid => None,
-        true if scan.table.has_deep_jsonb(&scan.table.indexes[index]) => None,
-        true => search::path(scan, index, conditions).map(|path| (path, Vec::new())),
-        false => Some(path_along(scan, Some(index), conditions)),
-    });
+    let secondary = (0..scan.table.indexes.len()).filter_map(|place| kind::for_conditions(scan, place, conditions));
     secondary.fold(path_along(scan, None, conditions), |best, next| {
         if is_better(scan, &next.0, &best.0) && Shortcut::SecondaryIndexes.is_taken() { next } else { best }
     })

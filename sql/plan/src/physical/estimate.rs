@@ -208,6 +208,8 @@ fn table_rows(scan: &Scan) -> f64 {
 fn guess_rows(scan: &Scan, path: &Path) -> f64 {
     let rows = match path.equal_within_region(&scan.table).len() {
         _ if path.is_search() => return INDEXED_ROWS,
+        // The prefix of a vector index is declared in order to narrow large tables.
+        1.. if matches!(path.bounds[..], [Bound::Nearest(_)]) => table_rows(scan) * OTHER,
         0 if path.index_in(&scan.table).predicate.is_some() => table_rows(scan) * OTHER,
         0 => table_rows(scan),
         _ if path.is_unique(&scan.table) => 1.0,
@@ -215,7 +217,8 @@ fn guess_rows(scan: &Scan, path: &Path) -> f64 {
         1 if path.index.is_none() && !scan.access.is_lookup() => UNKNOWN_ROWS,
         _ => INDEXED_ROWS,
     };
-    rows * OTHER.powi(path.bounds.iter().filter(|bound| !matches!(bound, Bound::NotNull)).count() as i32)
+    rows * OTHER
+        .powi(path.bounds.iter().filter(|bound| !matches!(bound, Bound::NotNull | Bound::Nearest(_))).count() as i32)
 }
 
 /// The rows that a filtered system table builds, if a condition equates one of its lookup columns with such a value or list.

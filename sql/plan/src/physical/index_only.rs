@@ -22,7 +22,7 @@ pub(super) fn mark(plan: &mut PhysicalPlan, are_locked: bool) {
 pub(super) fn covering_index(Scan { source, access }: &Scan, columns: &[ColumnId]) -> Option<usize> {
     let place = access.paths.first()?.index?;
     let index = &source.table.indexes[place];
-    if index.is_inverted() || access.paths.iter().any(|path| path.index != Some(place)) {
+    if !index.kind().has_value_keys() || access.paths.iter().any(|path| path.index != Some(place)) {
         return None;
     }
     let held = EntryColumns::of(&source.table, index);

@@ -13,7 +13,7 @@ const VALUE_NODES_MAX: usize = 256;
 
 /// The longest prefix of an order that can be expressed without these computed columns.
 pub(super) fn below_map(order: Vec<OrderKey>, computed: &[(ColumnId, Expr)]) -> Vec<OrderKey> {
-    let expand = |value: &mut Expr| {
+    let expand = |value: &mut Expr, excluded: Traits| {
         computed.iter().rev().all(|(id, definition)| {
             if !value.uses(|used| used == *id) {
                 return true;
@@ -25,12 +25,14 @@ pub(super) fn below_map(order: Vec<OrderKey>, computed: &[(ColumnId, Expr)]) -> 
 
             let mut nodes = 0;
             value.walk(&mut |_| nodes += 1);
-            nodes <= VALUE_NODES_MAX && !value.traits.has(Traits::VOLATILE | Traits::SUBQUERY)
+            nodes <= VALUE_NODES_MAX && !value.traits.has(excluded)
         })
     };
 
     let translate = |mut key: OrderKey| {
-        key.values.retain_mut(expand);
+        // A subquery may give the vector to search for.
+        let excluded = if key.is_approximate { Traits::VOLATILE } else { Traits::VOLATILE | Traits::SUBQUERY };
+        key.values.retain_mut(|value| expand(value, excluded));
         (!key.values.is_empty()).then_some(key)
     };
     order.into_iter().map_while(translate).collect()
@@ -95,7 +97,7 @@ pub(super) fn provided_by_index(scan: &Scan, path: &Path, reverse: bool, order: 
     let is_unusable = [index, &table.primary]
         .into_iter()
         .any(|index| table.has_deep_jsonb(index) || index.has_outdated_keys() || index.is_invalid);
-    if is_unusable || index.is_inverted() {
+    if is_unusable || !index.kind().has_value_keys() {
         return 0;
     }
 

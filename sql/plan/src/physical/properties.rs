@@ -35,6 +35,8 @@ pub(crate) struct OrderKey {
     pub descending: bool,
     /// `None` if the requester discards NULLs.
     pub nulls_first: Option<bool>,
+    /// Rows may be slightly out of order, as those of a vector index are. Only an order's only key can be approximate.
+    pub is_approximate: bool,
 }
 
 /// A plan for a request.
@@ -49,6 +51,11 @@ impl Required {
     /// A request for all rows that satisfy the conditions.
     pub fn matching(conditions: Vec<Expr>) -> Required {
         Required { conditions, ..Required::default() }
+    }
+
+    /// A request for all rows in an order.
+    pub fn with_order(order: Vec<OrderKey>) -> Required {
+        Required { order, ..Required::default() }
     }
 
     /// The estimated number of wanted rows. Infinite for all rows.

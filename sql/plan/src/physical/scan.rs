@@ -83,6 +83,8 @@ pub enum Bound {
     NotNull,
     /// Of an inverted index, whose paths have no other bounds: the column in this place stands so to a value.
     Search(usize, SearchOperator, Expr),
+    /// Of a vector index, whose paths have no other bounds. It excludes no row: those nearest to the value come first.
+    Nearest(Expr),
 }
 
 /// An operator that an inverted index serves, with the column on its left.
@@ -130,7 +132,7 @@ impl Access {
             for bound in &path.bounds {
                 match bound {
                     Bound::Compare(_, values) => values.iter().for_each(&mut *visit),
-                    Bound::Like(value) | Bound::Search(.., value) => visit(value),
+                    Bound::Like(value) | Bound::Search(.., value) | Bound::Nearest(value) => visit(value),
                     Bound::NotNull => {}
                 }
             }
@@ -144,7 +146,13 @@ impl Access {
             is_correlated |= value.uses(|_| true);
             waits |= value.traits.has(Traits::WAITS);
         });
-        is_correlated && !waits
+        is_correlated && !waits && self.nearest().is_none()
+    }
+
+    /// If it searches a vector index: its only path, and the vector to search for.
+    pub fn nearest(&self) -> Option<(&Path, &Expr)> {
+        let [path] = &self.paths[..] else { return None };
+        if let [Bound::Nearest(query)] = &path.bounds[..] { Some((path, query)) } else { None }
     }
 
     /// Whether it finds one row at most.

@@ -13,6 +13,7 @@
 mod grouping;
 mod join;
 mod limit;
+mod nearest;
 mod probe;
 mod sort;
 mod table;

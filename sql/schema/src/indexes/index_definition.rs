@@ -258,12 +258,12 @@ fn method(create: &CreateIndex) -> Result<IndexMethod, SqlError> {
     let lacking = match method {
         IndexMethod::Btree => return Ok(method),
         _ if create.unique => "unique indexes",
-        IndexMethod::Hash | IndexMethod::Gin | IndexMethod::Brin | IndexMethod::Bloom if !create.include.is_empty() => {
+        _ if !create.include.is_empty() && !matches!(method, IndexMethod::Gist | IndexMethod::Spgist) => {
             "included columns"
         }
         _ if orders.any(|order| order.asc.is_some() || order.nulls_first.is_some()) => "ASC/DESC or NULLS options",
         IndexMethod::Hash | IndexMethod::Spgist if create.columns.len() > 1 => "multicolumn indexes",
-        _ if method.is_inverted() && create.sharding.is_some() => "hash sharding",
+        _ if !method.kind().has_value_keys() && create.sharding.is_some() => "hash sharding",
         _ => return Ok(method),
     };
 
@@ -275,8 +275,6 @@ fn method_named(name: Option<&ast::Ident>) -> Result<IndexMethod, SqlError> {
     match name.map(|name| name.value.to_lowercase()).as_deref() {
         None => Ok(IndexMethod::Btree),
         Some("rtree") => Ok(IndexMethod::Gist),
-        Some(name @ ("hnsw" | "ivfflat")) => Err(SqlError::unsupported(format!("an index USING {name}"))
-            .hint("Omit the index. ORDER BY a distance operator finds the exact nearest neighbors by a scan.")),
         Some(name) => IndexMethod::named(name)
             .ok_or_else(|| SqlError::new(code::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist"))),
     }

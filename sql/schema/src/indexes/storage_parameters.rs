@@ -157,6 +157,9 @@ impl Target<'_> {
             (Index("gin"), "gin_pending_list_limit") => Integer(64, i32::MAX),
             (Index("gist"), "buffering") => Words(&["on", "off", "auto"]),
             (Index("brin"), "pages_per_range") => Integer(1, 131_072),
+            (Index("hnsw"), "m") => Integer(2, 100),
+            (Index("hnsw"), "ef_construction") => Integer(4, 1000),
+            (Index("ivfflat"), "lists") => Integer(1, 32_768),
             (Index("bloom"), "length") => Integer(1, 4096),
             (Index("bloom"), _) if (1..=32).any(|column| name == format!("col{column}")) => Integer(1, 4095),
             (

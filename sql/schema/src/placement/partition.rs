@@ -73,8 +73,8 @@ fn check_columns(by: &Partitioning, table: &Table, index: &IndexDescriptor) -> R
     if table.region_column().is_some() {
         return Err(SqlError::unsupported("PARTITION BY for a REGIONAL BY ROW table"));
     }
-    if index.is_inverted() {
-        return Err(SqlError::unsupported("partitioning a gin index"));
+    if !index.kind().has_value_keys() {
+        return Err(SqlError::unsupported(format!("partitioning a {} index", index.method.name())));
     }
     let of_key = table.index_positions(index).into_iter().map(|position| &table.columns[position]);
     let of_key = of_key.filter(|column| !column.hidden).map(|column| column.name.clone());

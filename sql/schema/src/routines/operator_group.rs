@@ -65,7 +65,9 @@ fn method_named(name: &Ident) -> Result<IndexMethod, SqlError> {
     let name = normalize(name);
     match IndexMethod::named(&name) {
         // It would have to depend on its extension.
-        Some(IndexMethod::Bloom) => Err(SqlError::unsupported("a user-defined operator class or family for bloom")),
+        Some(method) if method.extension().is_some() => {
+            Err(SqlError::unsupported(format!("a user-defined operator class or family for {name}")))
+        }
         Some(method) => Ok(method),
         None => Err(SqlError::new(code::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist"))),
     }
@@ -93,7 +95,7 @@ async fn define_class(
     members: &[MemberSyntax],
 ) -> Result<OperatorGroup, SqlError> {
     let storage = storage.filter(|storage| *storage != input);
-    if storage.is_some() && !group.method.is_inverted() {
+    if storage.is_some() && group.method.kind().has_value_keys() {
         let message =
             format!("storage type cannot be different from data type for access method \"{}\"", group.method.name());
         return Err(SqlError::new(code::INVALID_OBJECT_DEFINITION, message));

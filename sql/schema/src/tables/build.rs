@@ -8,6 +8,7 @@ mod locality;
 mod not_null;
 mod partition_key;
 mod repeated_keys;
+mod vector_index;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,6 +56,8 @@ pub(crate) struct TableBuilder<'a> {
     manager: Arc<CatalogManager>,
     /// Fails while older nodes may read the table.
     index_method_gate: Result<(), SqlError>,
+    /// The same for vector indexes.
+    vector_index_gate: Result<(), SqlError>,
     /// Names given to indexes and sequences so far.
     taken: Vec<String>,
 }
@@ -75,6 +78,7 @@ pub(crate) fn table_builder<'a>(
         statement,
         manager: ddl.node.manager.clone(),
         index_method_gate: ddl.node.cluster.require(index_method::INDEX_METHODS),
+        vector_index_gate: ddl.node.cluster.require(vector_index::VECTOR_INDEXES),
         taken: vec![table.name.clone()],
     }
 }

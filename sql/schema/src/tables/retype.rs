@@ -95,6 +95,10 @@ pub(crate) fn resolve_again(
         let site = if is_predicate { Site::IndexPredicate(&table) } else { Site::IndexExpression(&table) };
         let ty = resolve(expression, site)?;
         (column.ty, column.collation) = (ty.base, ty.collation);
+        // Only the expression of a vector index has a typmod.
+        if column.typmod >= 0 {
+            column.typmod = ty.typmod;
+        }
     }
     Ok(())
 }

@@ -114,7 +114,7 @@ pub(crate) fn of_index_column(
 
     let key = catalog.key_collation(database_id, &column.full_type(), declared)?;
     let has_trigrams = index.operator_class(column.id).is_some_and(|class| class.ends_with("_trgm_ops"));
-    let has_parts = has_trigrams || (index.is_inverted() && column.ty.is_array());
+    let has_parts = has_trigrams || (index.kind().has_terms() && column.ty.is_array());
     match index.operator_class(column.id).filter(|class| class.ends_with("_pattern_ops")) {
         Some(class) if key.equality().is_some() => {
             let message = format!("nondeterministic collations are not supported for operator class \"{class}\"");

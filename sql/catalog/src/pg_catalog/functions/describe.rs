@@ -132,7 +132,7 @@ fn index_has_property(context: &Context, arguments: &[Datum]) -> Datum {
     Datum::Bool(match &*arguments[1].as_str().unwrap_or_default().to_ascii_lowercase() {
         "clusterable" => matches!(index.method, IndexMethod::Btree | IndexMethod::Gist),
         "index_scan" => !matches!(index.method, IndexMethod::Gin | IndexMethod::Brin | IndexMethod::Bloom),
-        "bitmap_scan" => true,
+        "bitmap_scan" => index.kind() != crate::IndexKind::Vector,
         "backward_scan" => matches!(index.method, IndexMethod::Btree | IndexMethod::Hash),
         _ => return Datum::Null,
     })

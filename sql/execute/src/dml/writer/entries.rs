@@ -13,6 +13,7 @@ use crate::Running;
 use crate::codec::{Entry, check_indexable, index_entries, row_entry};
 use crate::dml::capture::Change;
 use crate::dml::rules::Rules;
+use crate::index_kind::MovableEntries;
 use crate::large_values::{Reference, ValueWrites, check_row_size, split, split_new, value_key};
 use crate::row_lock::are_identical;
 
@@ -68,6 +69,7 @@ pub(in crate::dml) struct Entries<'r> {
     /// The keys that are given up, and those of them that are rows.
     pub(super) stale: Vec<Bytes>,
     pub(super) moved: Vec<Bytes>,
+    pub(super) movable: MovableEntries<'r>,
     /// A row takes a unique key that a later one gives up.
     pub(super) has_exchange: bool,
     /// The old rows have been removed from the table's shadow, and recorded as deleted.
@@ -179,7 +181,10 @@ impl<'r> Entries<'r> {
         table.all_indexes().try_for_each(|index| check_indexable(table, index, row))?;
 
         for index in &table.indexes {
-            index_entries(table, index, row)?.for_each(|entry| self.add(entry, index, row));
+            match index.kind().moves_entries() {
+                true => self.movable.added.push((index, row)),
+                false => index_entries(table, index, row)?.for_each(|entry| self.add(entry, index, row)),
+            }
         }
         add_rivals(rules, &mut self.claims[first_claim..], &[])
     }
@@ -218,6 +223,12 @@ impl<'r> Entries<'r> {
         }
 
         for index in table.indexes.iter().filter(|index| has_moved || changes_index(table, index, old, new)) {
+            if index.kind().moves_entries() {
+                self.movable.removed.push((index, old));
+                self.movable.added.push((index, new));
+                continue;
+            }
+
             let mut before = index_entries(table, index, old)?.peekable();
             for after in index_entries(table, index, new)? {
                 self.stale
@@ -252,7 +263,7 @@ fn add_rivals(rules: &Rules, claims: &mut [Claim<'_>], given_up: &[Bytes]) -> Re
     Ok(())
 }
 
-pub(super) fn changes_index(table: &Table, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
+pub(in crate::dml) fn changes_index(table: &Table, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
     index.column_ids().any(|id| table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
 }
 

@@ -108,6 +108,8 @@ impl Printer<'_, '_> {
                     .with("Index Name", &indexes)
                     .on(&table.name);
                 node.detail("Index Cond", Vec::from_iter(paths.iter().map(|path| self.path(table, path))).join(" OR "));
+                let distance = access.nearest().and_then(|(path, query)| self.distance(table, path, query));
+                node.detail("Order By", distance.unwrap_or_default());
                 node
             }
         };

@@ -131,6 +131,14 @@ impl Printer<'_, '_> {
         }
     }
 
+    /// The distance by which a path of a vector index is ordered.
+    pub(super) fn distance(&self, table: &Table, path: &Path, query: &Expr) -> Option<String> {
+        let (_, column_id, distance) = path.index_in(table).vector_parts()?;
+        let context = self.run.running.functions().to_owned();
+        let name = sql_pg_catalog::Printer(&context).column_label(table, table.column_by_id(column_id)?);
+        Some(format!("({name} {} {})", distance.symbol(), self.expr(query)))
+    }
+
     pub(super) fn path(&self, table: &Table, path: &Path) -> String {
         let context = self.run.running.functions().to_owned();
         let label = |at: usize| sql_pg_catalog::Printer(&context).column_label(table, &table.columns[at]);
@@ -162,9 +170,10 @@ impl Printer<'_, '_> {
                 }
             }
             Bound::NotNull => format!("({} IS NOT NULL)", rest[0]),
+            Bound::Nearest(_) => String::new(),
         });
         // One subquery may fix several columns.
-        let mut tests = Vec::from_iter(equal.filter(|text| !text.is_empty()).chain(bounds));
+        let mut tests = Vec::from_iter(equal.chain(bounds).filter(|text| !text.is_empty()));
         tests.dedup();
         tests.join(" AND ")
     }

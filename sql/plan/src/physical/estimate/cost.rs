@@ -12,6 +12,9 @@ use crate::physical::plan::{Cost, PhysicalNode, PhysicalPlan};
 const SEEK: f64 = 7.0;
 const FETCH: f64 = 6.0;
 
+/// Reading the first leaves of a vector index, and ranking their best rows.
+const VECTOR_SEARCH: f64 = 1_500.0;
+
 /// The cost of lookups beyond this amount is multiplied by the factor.
 const CHEAP_LOOKUPS: f64 = 8_000.0;
 const BULK_FACTOR: f64 = 25.0;
@@ -77,7 +80,9 @@ fn of_source(plan: &PhysicalPlan) -> Cost {
         PhysicalNode::Scan(scan) => {
             let access = &scan.access;
             let fetches = access.covering_index.is_none() && access.paths.iter().any(|path| path.index.is_some());
-            of_read(access.paths.len(), rows_read(scan), if fetches { FETCH } else { 0.0 })
+            let read = of_read(access.paths.len(), rows_read(scan), if fetches { FETCH } else { 0.0 });
+            let search = if access.nearest().is_some() { VECTOR_SEARCH } else { 0.0 };
+            Cost { startup: read.startup + search, total: read.total + search, ..read }
         }
         PhysicalNode::System { .. } => Cost { startup: plan.rows, total: plan.rows, shared: 0.0 },
         // A WITH query runs once in any plan, so only reading its rows counts.

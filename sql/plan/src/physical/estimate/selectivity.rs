@@ -207,8 +207,10 @@ impl<'a> Analyzed<'a> {
         let scan @ Scan { table, statistics, .. } = *self.scans.get(&column.scan)?;
         let id = table.columns[scan.position(column.column_id()?)?].id;
 
-        let mut indexes =
-            table.indexes.iter().filter(|index| index.is_inverted() && index.declared_columns()[0].column_id == id);
+        let mut indexes = table
+            .indexes
+            .iter()
+            .filter(|index| index.kind().has_terms() && index.declared_columns()[0].column_id == id);
         indexes.find_map(|index| statistics.as_ref()?.searched_fraction(table, index, operator, value.as_const()?))
     }
 
@@ -280,7 +282,7 @@ pub(crate) fn rows_of_path(scan: &Scan, path: &Path) -> Option<f64> {
             Bound::NotNull if path.bounds.len() == 1 => {
                 rows *= column(path.equal.len()).map_or(1.0, |column| 1.0 - column.statistics.null_fraction);
             }
-            Bound::NotNull | Bound::Search(..) => {}
+            Bound::NotNull | Bound::Search(..) | Bound::Nearest(_) => {}
         }
     }
     Some(if bounds.is_empty() { rows } else { rows * column(path.equal.len())?.within(&bounds) })

@@ -77,7 +77,7 @@ fn streamed(search: &Search<'_>, input: &Group, aggregate: &Aggregate, required:
     let grouped = |value: &Expr| distinguished_column(value).filter(|id| aggregate.keys.contains(id));
     let own = |key: &OrderKey| {
         let value = key.values.iter().find(|value| grouped(value).is_some())?;
-        Some(OrderKey { values: vec![value.clone()], ..*key })
+        Some(OrderKey { values: vec![value.clone()], is_approximate: false, ..*key })
     };
     let mut order = Vec::from_iter(required.order.iter().map_while(own));
     let sorted = order.len();
@@ -86,7 +86,7 @@ fn streamed(search: &Search<'_>, input: &Group, aggregate: &Aggregate, required:
     let descending = order.last().is_some_and(|key| key.descending);
     for id in aggregate.keys.iter().filter(|id| !covered.contains(id)) {
         let values = vec![Expr::column(*id, search.context.ty(*id))];
-        order.push(OrderKey { values, descending, nulls_first: Some(descending) });
+        order.push(OrderKey { values, descending, nulls_first: Some(descending), is_approximate: false });
     }
 
     let rows = sort::streaming(search, input, Required { order, ..required.clone() })?;
@@ -144,7 +144,8 @@ fn is_worth_repeating(rows: &PhysicalPlan) -> bool {
 fn extreme(search: &Search<'_>, input: &Group, (id, call): (ColumnId, AggregateCall)) -> Option<PhysicalPlan> {
     let values = call.args.clone();
     let is_present = Expr::test(Op::Not, vec![Expr::test(Op::IsNull, values.clone())]);
-    let order = vec![OrderKey { values, descending: call.function.name == "max", nulls_first: None }];
+    let order =
+        vec![OrderKey { values, descending: call.function.name == "max", nulls_first: None, is_approximate: false }];
     let counts = vec![row_count(1), row_count(0)];
 
     let rows = sort::streaming(search, input, Required { order, wanted: counts.clone(), ..Required::default() })?;

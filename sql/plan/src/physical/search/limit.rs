@@ -14,7 +14,7 @@ use shortcuts::Shortcut;
 use sql_bind::tree::{self, ColumnId, Columns, Expr, JoinKind, LockPhase, Traits};
 use sql_types::Datum;
 
-use super::Search;
+use super::{Search, nearest};
 use crate::logical::conditions::rename;
 use crate::physical::index_only::covering_index;
 use crate::physical::memo::Group;
@@ -34,6 +34,10 @@ pub(super) fn plan(
 ) -> Planned {
     let is_known = counts.iter().all(is_known_before);
     let is_exact = is_known && ties.is_empty();
+    if let Some(plan) = is_exact.then(|| nearest::plan(search, input, counts)).flatten() {
+        return search.build(PhysicalNode::Limit { counts: counts.to_vec(), ties: Vec::new() }, vec![plan]).into();
+    }
+
     let wanted = match counts[0].as_const() {
         _ if is_known => counts.to_vec(),
         Some(Datum::Null) => Vec::new(),

@@ -23,6 +23,7 @@ pub(super) fn plan(search: &Search<'_>, input: &Group, keys: &[SortKey], mut req
         values: vec![Expr::column(key.column, search.context.ty(key.column))],
         descending: key.descending,
         nulls_first: Some(key.nulls_first),
+        is_approximate: false,
     });
     let own = reduce_order(input, &required.conditions, own.collect());
     let requested = std::mem::replace(&mut required.order, own);
@@ -133,7 +134,7 @@ fn from_input_order(search: &Search<'_>, group: &Group, required: &Required) -> 
 fn may_provide(group: &Group, key: &OrderKey) -> bool {
     let of_inputs = |key: &OrderKey| group.inputs.iter().any(|input| level(|| may_provide(input, key)));
     match &group.node {
-        LogicalNode::Scan(scan) => is_of_table(scan, key),
+        LogicalNode::Scan(scan) => key.is_approximate || is_of_table(scan, key),
         LogicalNode::Map { values } => below_map(vec![key.clone()], values).first().is_some_and(of_inputs),
         LogicalNode::Filter { .. } | LogicalNode::Barrier | LogicalNode::Join { .. } | LogicalNode::Aggregate(_) => {
             of_inputs(key)

@@ -41,6 +41,10 @@ pub(super) fn plan(search: &Search<'_>, scan: &tree::Scan, mut required: Require
     }
 
     let hints = take(&mut required.conditions, |condition| as_hint(condition).is_some());
+    if let Some(planned) = by_vector_index(search, scan, &required) {
+        return planned;
+    }
+
     let is_only_use = required.order.is_empty() && scan.membership.is_none() && hints.is_empty();
     let mut conditions =
         if is_only_use { std::mem::take(&mut required.conditions) } else { required.conditions.clone() };
@@ -52,6 +56,14 @@ pub(super) fn plan(search: &Search<'_>, scan: &tree::Scan, mut required: Require
         false => by_ordered_index(search, scan, &selective, &required).unwrap_or(selective),
     };
     hints.iter().fold(best, |best, hint| by_hint(search, scan, hint, &best, &required).unwrap_or(best))
+}
+
+/// A scan that provides an approximate order. Its requester compares it with a sort.
+fn by_vector_index(search: &Search<'_>, scan: &tree::Scan, required: &Required) -> Option<Planned> {
+    let key = required.order.first().filter(|key| key.is_approximate)?;
+    let access = access::nearest(scan, &required.conditions, &key.values)?;
+    let candidate = Candidate { access, conditions: required.conditions.clone() };
+    Some(Planned { sorted: 1, ..build(search, scan, candidate, required) })
 }
 
 /// A scan that looks up the keys of a hint, if that costs less than testing the subquery for the rows of the `plain` scan.

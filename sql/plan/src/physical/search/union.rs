@@ -114,8 +114,10 @@ fn discount_lookup(
 /// The leading keys that can be computed from the union's columns, even for rows that are discarded later.
 fn own_prefix(order: &[OrderKey], columns: &[ColumnId]) -> Vec<OrderKey> {
     let own = |key: &OrderKey| {
-        let is_own =
-            |value: &&Expr| value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && !may_fail(value);
+        // The vectors of an index all have one length, so their distance fails for all rows or for none.
+        let is_own = |value: &&Expr| {
+            value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && (key.is_approximate || !may_fail(value))
+        };
         Some(OrderKey { values: vec![key.values.iter().find(is_own)?.clone()], ..*key })
     };
     order.iter().map_while(own).collect()

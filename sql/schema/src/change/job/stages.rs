@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use sql_catalog::{LockMode, ShadowState};
 use sql_error::SqlError;
+use sql_execute::index_kind::finish_build;
 use tokio::time::Instant;
 use txn::Timestamp;
 
@@ -44,6 +45,10 @@ pub(super) async fn run(context: &JobContext<'_>) -> Result<(), SqlError> {
         let checkpoint = context.checkpoint().await?;
         if !matches!(checkpoint.stage, Stage::Reserved | Stage::Validated | Stage::Published) {
             publisher.wait_for_writers().await?;
+        }
+
+        if checkpoint.stage == Stage::Validated && !context.payload.plan.is_rewrite() {
+            Box::pin(finish_indexes(context)).await?;
         }
 
         match checkpoint.stage {
@@ -130,6 +135,18 @@ async fn fill(context: &JobContext<'_>, publisher: &mut Publisher<'_>, checkpoin
 
     // An open transaction may have checked a unique key before it was backfilled, so the validation waits for it.
     publisher.commit(Transition::NewVersion, checkpoint.at(Stage::Validating)).await
+}
+
+/// Organizes the new indexes that need it. The writers of a rewritten table do not maintain its indexes yet, so those are
+/// organized when they are first used.
+async fn finish_indexes(context: &JobContext<'_>) -> Result<(), SqlError> {
+    for index in context.additions.indexes.iter().filter(|index| index.kind().moves_entries()) {
+        context.job.checkpoint(|progress| "organizing".clone_into(&mut progress.phase)).await?;
+        let (_session, running) = context.snapshot(context.source.owner).await?;
+        let (table, index, apart) = (context.additions.clone(), index.clone(), running.apart());
+        apart.run(async move { finish_build(&running, &table, &index).await }).await?;
+    }
+    Ok(())
 }
 
 /// Publishes the target under an exclusive lock, which it first tries to keep brief.

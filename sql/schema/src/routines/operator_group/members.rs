@@ -189,7 +189,7 @@ fn check_number(method: IndexMethod, written: &SlotSyntax) -> Result<u16, SqlErr
     let (strategies, functions) = match method {
         IndexMethod::Btree => (5, 5),
         IndexMethod::Hash => (1, 3),
-        IndexMethod::Bloom => (1, 2),
+        IndexMethod::Bloom | IndexMethod::Hnsw | IndexMethod::Ivfflat => (1, 2),
         IndexMethod::Gist => (unlimited, 11),
         IndexMethod::Gin | IndexMethod::Spgist => (unlimited, 7),
         IndexMethod::Brin => (unlimited, 15),

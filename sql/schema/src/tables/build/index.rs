@@ -1,7 +1,7 @@
 //! Adds indexes and primary keys to a table's descriptor.
 
 use sql_bind::{Site, normalize};
-use sql_catalog::{IndexColumn, IndexDescriptor};
+use sql_catalog::{IndexColumn, IndexDescriptor, IndexKind};
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Expr, Ident};
 
@@ -70,7 +70,8 @@ impl TableBuilder<'_> {
         for name in &definition.included {
             index.included.push(self.named_column(name, index.constraint)?);
         }
-        index.predicate = definition.predicate.map(|predicate| self.expression_column(&predicate, true)).transpose()?;
+        index.predicate =
+            definition.predicate.map(|predicate| self.expression_column(&predicate, true, false)).transpose()?;
         self.resolve_method(&mut index)?;
         index.record_versions(&self.table.columns);
 
@@ -98,7 +99,7 @@ impl TableBuilder<'_> {
             IndexExpression::Written(expr) if let Expr::Identifier(name) = &**expr => {
                 self.named_column(&normalize(name), index.constraint)?
             }
-            expression => self.expression_column(expression, false)?,
+            expression => self.expression_column(expression, false, index.kind() == IndexKind::Vector)?,
         };
 
         let repeated =
@@ -141,7 +142,12 @@ impl TableBuilder<'_> {
     }
 
     /// Adds a virtual column for an expression, unless it is a key that equals a stored column. Returns the column's ID.
-    fn expression_column(&mut self, expression: &IndexExpression, is_predicate: bool) -> Result<u32, SqlError> {
+    fn expression_column(
+        &mut self,
+        expression: &IndexExpression,
+        is_predicate: bool,
+        keeps_typmod: bool,
+    ) -> Result<u32, SqlError> {
         let expr = match expression {
             IndexExpression::Written(expr) => expr,
             IndexExpression::Copied(stored, ty) => {
@@ -153,11 +159,12 @@ impl TableBuilder<'_> {
         let site = if is_predicate { Site::IndexPredicate(&table) } else { Site::IndexExpression(&table) };
         let (definition, bound) = resolver(&self.context, self.statement).resolve_expression(expr, site)?;
 
+        let typmod = if keeps_typmod { bound.ty.typmod } else { -1 };
         Ok(match bound.as_column().filter(|_| !is_predicate && !calls_routine(&definition)) {
             Some(position) => table.columns[position].id,
             None => self.table.add_virtual_column(
                 definition.into(),
-                &sql_types::Type { collation: bound.ty.collation, ..bound.ty.base.into() },
+                &sql_types::Type { collation: bound.ty.collation, typmod, ..bound.ty.base.into() },
             ),
         })
     }

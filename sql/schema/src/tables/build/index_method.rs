@@ -2,7 +2,7 @@
 
 use kv_types::version::Feature;
 use sql_catalog::pg_catalog::OperatorClass;
-use sql_catalog::{ColumnDescriptor, IndexDescriptor, IndexMethod};
+use sql_catalog::{ColumnDescriptor, IndexDescriptor, IndexKind, IndexMethod};
 use sql_error::{SqlError, code};
 use sql_storage::TermKind;
 use sql_types::PgType;
@@ -45,8 +45,12 @@ impl TableBuilder<'_> {
             return Err(SqlError::new(code::DATATYPE_MISMATCH, message));
         }
 
+        if index.declared_method().kind() == IndexKind::Vector {
+            return self.check_vector_index(index);
+        }
+
         let mut is_gated = !index.class_options.is_empty()
-            || (!index.included.is_empty() && (index.is_inverted() || index.exclusion.is_some()))
+            || (!index.included.is_empty() && (index.kind().has_terms() || index.exclusion.is_some()))
             || matches!(index.method, IndexMethod::Brin | IndexMethod::Spgist);
 
         for (place, column) in self.key_columns(index).into_iter().enumerate() {
@@ -57,7 +61,7 @@ impl TableBuilder<'_> {
                 return Err(SqlError::new(code::WRONG_OBJECT_TYPE, message));
             }
 
-            is_gated |= match index.is_inverted() {
+            is_gated |= match index.kind().has_terms() {
                 true => !matches!(
                     self.table.term_kind(index, place),
                     TermKind::Elements | TermKind::Document | TermKind::Lexemes | TermKind::Trigrams(_)
@@ -79,7 +83,7 @@ impl TableBuilder<'_> {
             && self.key_columns(index).iter().all(|column| OperatorClass::of_column(index, column).is_ok())
     }
 
-    fn check_key_column(&self, index: &IndexDescriptor, column: &ColumnDescriptor) -> Result<(), SqlError> {
+    pub(super) fn check_key_column(&self, index: &IndexDescriptor, column: &ColumnDescriptor) -> Result<(), SqlError> {
         let (method, name) = (index.declared_method(), index.operator_class(column.id));
         if is_pseudo_type(column.ty) || (index.method == IndexMethod::Gist && column.ty == PgType::TsQuery) {
             return Err(SqlError::unsupported(format!("a {} index on {}", method.name(), column.ty.typname())));
@@ -90,7 +94,7 @@ impl TableBuilder<'_> {
         {
             return Err(SqlError::unsupported(format!("an index with the user-defined operator class {name}")));
         }
-        if index.is_inverted() || name.is_some() {
+        if !index.kind().has_value_keys() || name.is_some() {
             OperatorClass::of_column(index, column)?;
         }
         if let Some(class) = OperatorClass::needing_extension(index, column)
@@ -100,14 +104,14 @@ impl TableBuilder<'_> {
             return Err(OperatorClass::missing(method, column.ty, name).hint(hint));
         }
 
-        let is_figure = index.is_inverted() && column.ty.is_geometric();
+        let is_figure = index.kind().has_terms() && column.ty.is_geometric();
         if !is_figure && !column.full_type().is_comparable() {
             return Err(OperatorClass::missing(IndexMethod::Btree, column.ty, None));
         }
         check_indexable(&self.context.catalog, column)
     }
 
-    fn key_columns(&self, index: &IndexDescriptor) -> Vec<&ColumnDescriptor> {
+    pub(super) fn key_columns(&self, index: &IndexDescriptor) -> Vec<&ColumnDescriptor> {
         index.declared_columns().iter().filter_map(|key| self.table.column_by_id(key.column_id)).collect()
     }
 }

@@ -1,0 +1,90 @@
+//! The entries that rows must have in a vector index, given their locators (`vector_entry_is_reachable`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use sql_catalog::Table;
+use sql_vector::{Metric, Space, code};
+use txn::LockStrength;
+
+use super::Result;
+use super::column::point_of;
+use super::keys::{NodeId, TreeKeys};
+use super::tree::{Target, Tree};
+use super::write::{IndexedRow, Placement};
+use crate::Running;
+use crate::codec::Entry;
+
+/// The trees whose leaves are remembered.
+const TREES_MAX: usize = 64;
+
+/// Remembers the leaves of the trees that it has met.
+pub(crate) struct Resolver<'a> {
+    running: &'a Running,
+    trees: BTreeMap<TreeKeys, Leaves<'a>>,
+}
+
+struct Leaves<'a> {
+    tree: Tree<'a>,
+    space: Space,
+    centroids: BTreeMap<NodeId, Arc<[f32]>>,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(running: &'a Running) -> Self {
+        Resolver { running, trees: BTreeMap::new() }
+    }
+
+    /// For each row, its entry and its locator. If the locator names no leaf that searches read, they are keys that cannot
+    /// exist.
+    pub async fn entries(&mut self, table: &Table, rows: &[IndexedRow<'_>]) -> Result<Vec<Vec<Entry>>> {
+        let placements = rows.iter().map(|row| Placement::of(table, *row)).collect::<Result<Vec<_>>>()?;
+        let locators = placements.iter().flatten().map(|own| own.tree.locator(&own.primary_key)).collect();
+        let mut stored = self.running.transaction.get_many(locators, LockStrength::None).await?.into_iter();
+
+        let mut entries = Vec::new();
+        for placement in placements {
+            entries.push(match placement {
+                Some(placement) => {
+                    let leaf = stored.next().flatten().as_deref().and_then(NodeId::from_bytes);
+                    self.resolve(&placement, leaf).await?.into()
+                }
+                None => Vec::new(),
+            });
+        }
+        Ok(entries)
+    }
+
+    async fn resolve(&mut self, placement: &Placement<'_>, leaf: Option<NodeId>) -> Result<[Entry; 2]> {
+        let reserved = placement.reserved_leaf();
+        if reserved != NodeId::INITIAL {
+            return Ok(placement.entries(reserved, Vec::new()));
+        }
+
+        let Leaves { tree, space, centroids } = self.leaves(placement).await?;
+        Ok(match leaf.and_then(|leaf| centroids.get_key_value(&leaf)) {
+            Some((leaf, centroid)) => {
+                placement.entries(*leaf, code::encode(&point_of(space, placement.vector), centroid))
+            }
+            None if tree.has_initial_leaf() => placement.entries(NodeId::INITIAL, Vec::new()),
+            None => placement.entries(NodeId::ROOT, Vec::new()),
+        })
+    }
+
+    async fn leaves(&mut self, placement: &Placement<'_>) -> Result<&Leaves<'a>> {
+        if self.trees.get(&placement.tree).is_none_or(|known| known.tree.has_moved()) {
+            let Running { transaction, resources, .. } = self.running;
+            let mut tree = Tree::open(transaction, &resources.vectors, placement.tree.clone()).await?;
+            let space = placement.column.space(tree.head.as_ref().map_or(0, |head| head.seed));
+
+            let anywhere = Target { point: &[], metric: Metric::Euclidean, salt: 0 };
+            let all = tree.nearest_leaves(anywhere, usize::MAX).await?;
+            let centroids = all.into_iter().map(|leaf| (leaf.id, leaf.centroid)).collect();
+            if self.trees.len() >= TREES_MAX {
+                self.trees.clear();
+            }
+            self.trees.insert(placement.tree.clone(), Leaves { tree, space, centroids });
+        }
+        Ok(&self.trees[&placement.tree])
+    }
+}
