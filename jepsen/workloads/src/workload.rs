@@ -26,6 +26,7 @@
 //! | [`temporary`] | change temporary tables under savepoints | the rows match a model, also after they move to the ranges |
 //! | [`transactions`] | append to lists or write registers, and read them | strict serializability, by cycles of dependencies |
 //! | [`triples`] | insert a row into each of three tables in a transaction | acknowledged ones are read at once, and at the end in all tables or none |
+//! | [`vectors`] | write vectors while their index splits and merges leaves | a search of all leaves finds every row once |
 //! | [`write_skew`] | insert a row if there is none | of two, one does |
 //!
 //! ```text
@@ -61,6 +62,7 @@ pub mod set;
 pub mod temporary;
 pub mod transactions;
 pub mod triples;
+pub mod vectors;
 pub mod write_skew;
 
 use std::time::Duration;
@@ -143,16 +145,17 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
 
 /// The names of all workloads, including those that need a cluster with regions, or a second cluster.
 pub fn names_with_regional() -> Vec<&'static str> {
-    [names(), regional::names(), vec![backup::NAME, prepared::NAME, changes::NAME]].concat()
+    [names(), regional::names(), vec![backup::NAME, prepared::NAME, changes::NAME, vectors::NAME]].concat()
 }
 
-/// The workloads that need the simulator's clients, a second cluster, or prepared transactions.
+/// The workloads that need the simulator's clients, a second cluster, prepared transactions or an extension.
 const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] = &[
     (notify::NAME, || Box::new(notify::Notify)),
     (pipeline::NAME, || Box::new(pipeline::Pipelines)),
     (backup::NAME, || Box::new(backup::Backups::default())),
     (prepared::NAME, || Box::new(prepared::PreparedAppends)),
     (changes::NAME, || Box::new(changes::Changes)),
+    (vectors::NAME, || Box::new(vectors::Vectors)),
 ];
 
 /// [`names`], and the other workloads that the simulator runs in turn.

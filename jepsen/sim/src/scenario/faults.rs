@@ -34,6 +34,7 @@ pub(super) async fn apply(cluster: &SimCluster, command: &str, arguments: &str) 
         "power-off" => nodes()?.into_iter().for_each(|node| cluster.crash(node, Death::PowerLoss)),
         "freeze" => nodes()?.into_iter().for_each(|node| cluster.pause(node)),
         "thaw" => nodes()?.into_iter().for_each(|node| cluster.resume(node)),
+        "stall" => nodes()?.into_iter().for_each(|node| cluster.set_engine_stalled(node, true)),
         "restart" => start(cluster, &nodes()?).await?,
         "cut" => cut(Direction::Both)?,
         "cut-out" => cut(Direction::Outgoing)?,
