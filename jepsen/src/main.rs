@@ -169,6 +169,10 @@ async fn obey(command: Command) -> Result<()> {
         Command::Sweep(arguments) => jepsen_fuzz::sweep(&arguments).await,
         Command::Check(arguments) => check(&arguments),
         Command::Allocator(arguments) => jepsen_sim::allocator::run(&arguments),
+        Command::Bench(arguments) if arguments.names_vectors() => {
+            jepsen_bench::run(&arguments).await?;
+            jepsen_suite::vector_bench::run(arguments.report.as_deref()).await
+        }
         Command::Bench(arguments) => jepsen_bench::run(&arguments).await,
         Command::Overload(arguments) => jepsen_bench::overload::run(&arguments).await,
         Command::Regions(arguments) => jepsen_bench::regions::run(&arguments).await,

@@ -46,7 +46,7 @@ pub struct BenchArguments {
     pub(crate) backup_mib: usize,
     /// Write the figures of loads and queries into this directory, as JSON and as plots: SVG, and PNG where `rsvg-convert` is installed.
     #[arg(long)]
-    pub(crate) report: Option<PathBuf>,
+    pub report: Option<PathBuf>,
     /// Files of SQL, such as the schemas of applications, whose loading is timed along with the definitions.
     #[arg(long, value_delimiter = ',')]
     pub(crate) schemas: Vec<PathBuf>,
@@ -119,12 +119,19 @@ pub(crate) enum Piece {
     Queue,
     /// BACKUP and RESTORE beside pg_dump and pg_restore, and the size of an incremental backup.
     Backup,
+    /// Recall, searches, builds and inserts of vector indexes, beside pgvector. It runs only if it is named.
+    Vectors,
 }
 
 impl BenchArguments {
     /// The length of one turn of a timed workload.
     pub(crate) fn burst(&self) -> Duration {
         self.time / u32::from(self.runs)
+    }
+
+    /// Whether the vector benchmark was named. The caller runs that, because its driver has servers of its own.
+    pub fn names_vectors(&self) -> bool {
+        self.only.contains(&Piece::Vectors)
     }
 
     pub(crate) fn includes(&self, piece: Piece) -> bool {

@@ -73,7 +73,8 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
         let subjects = Subject::start_all(arguments, directory.path()).await?;
         schema_load::compare(&without(&subjects, System::PostgresAlone), arguments.runs).await?;
     }
-    if !arguments.only.is_empty() && arguments.only.iter().all(|piece| matches!(piece, Piece::Demo | Piece::SchemaLoad))
+    if !arguments.only.is_empty()
+        && arguments.only.iter().all(|piece| matches!(piece, Piece::Demo | Piece::SchemaLoad | Piece::Vectors))
     {
         return Ok(());
     }

@@ -40,6 +40,7 @@ pub mod specs;
 mod splits;
 mod storm;
 mod tools;
+pub mod vector_bench;
 mod waiters;
 mod zones;
 
