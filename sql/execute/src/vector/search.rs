@@ -28,7 +28,8 @@ use crate::Running;
 /// The most rows that are fetched for one page, after the first.
 const PAGE_ROWS_MAX: usize = 512;
 
-/// A window of wide rows holds fewer of them.
+/// The limits of the window.
+const WINDOW_ROWS_MAX: usize = 4_000;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
 
 pub(crate) struct Search<'a> {
@@ -37,7 +38,9 @@ pub(crate) struct Search<'a> {
     /// Fetched rows that nearer ones may still overtake, with their distances.
     window: Vec<(f64, KeyValue)>,
     window_rows: usize,
+    /// The rows of the next page, and of the one before it.
     page_rows: usize,
+    last_page_rows: usize,
     /// The leaves of rows without a distance, which come last.
     unranked: VecDeque<(TreeKeys, ScanRequest)>,
     memory: Hold,
@@ -79,8 +82,9 @@ impl<'a> Search<'a> {
             candidates: Candidates::open(&source, trees, effort).await?,
             source,
             window: Vec::new(),
-            window_rows: effort.window_rows(page_rows),
+            window_rows: effort.window_rows(page_rows).min(WINDOW_ROWS_MAX),
             page_rows,
+            last_page_rows: 0,
             memory: running.memory.hold(0)?,
         })
     }
@@ -93,6 +97,10 @@ impl<'a> Search<'a> {
     pub async fn next(&mut self) -> Result<Vec<KeyValue>> {
         let page_rows = self.page_rows;
         self.page_rows = (2 * page_rows).min(PAGE_ROWS_MAX);
+
+        // The errors of estimates displace a row by more places the farther away it is, since more rows are that far.
+        self.window_rows = (self.window_rows + self.last_page_rows / 2).min(WINDOW_ROWS_MAX);
+        self.last_page_rows = page_rows;
 
         let wanted = (self.window_rows + page_rows).saturating_sub(self.window.len());
         let keys = self.candidates.take(&self.source, wanted).await?;

@@ -17,8 +17,6 @@ const FIRST_LEAVES_MIN: f64 = 16.0;
 /// At the default effort, a search reads on if the farther half of its leaves has more than this share of the best codes.
 const FAR_SHARE_MAX: f64 = 0.05;
 
-const WINDOW_ROWS_MAX: usize = 4_000;
-
 #[derive(Clone, Copy)]
 pub(super) struct Effort {
     /// 1 for the default settings.
@@ -58,7 +56,7 @@ impl Effort {
     /// The number of fetched rows that are held back, so that nearer ones can overtake them.
     pub fn window_rows(&self, wanted: usize) -> usize {
         let rows = (EF_SEARCH * self.factor).max(2.0 * wanted as f64 * self.factor.min(1.0)) as usize;
-        (if self.is_by_proxy { 4 * rows } else { rows }).min(WINDOW_ROWS_MAX)
+        if self.is_by_proxy { 4 * rows } else { rows }
     }
 }
 
