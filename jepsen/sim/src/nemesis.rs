@@ -69,6 +69,7 @@ pub fn heal(cluster: &SimCluster) {
         cluster.resume(index);
         cluster.set_strike(index, None);
         cluster.set_starved(index, false);
+        cluster.set_engine_stalled(index, false);
         cluster.set_log_faults(index, SimFaults::default());
         clear_data_faults(cluster, index);
     }
