@@ -140,7 +140,8 @@ def compare(application: Application, requests: list[Request], arguments: argpar
 
 
 def main() -> None:
-    names = sorted(script.stem for script in SCRIPTS.glob("*.sh"))
+    # Debian's PostgreSQL 15 has no third-party extensions.
+    names = sorted(script.stem for script in SCRIPTS.glob("*.sh") if not Application(script.stem).needs("extension"))
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("port", type=int)
     parser.add_argument("postgres_port", type=int)
