@@ -5,7 +5,7 @@ import shutil
 import socket
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -46,7 +46,7 @@ def postgresql_programs(version: int) -> Path:
 
 
 @contextmanager
-def postgresql(programs: Path, port: int, log: Path, syncs: bool = False) -> Iterator[None]:
+def postgresql(programs: Path, port: int, log: Path, syncs: bool = False, flags: Sequence[str] = ()) -> Iterator[None]:
     with tempfile.TemporaryDirectory() as data:
         user = []
         if os.geteuid() == 0:
@@ -57,7 +57,7 @@ def postgresql(programs: Path, port: int, log: Path, syncs: bool = False) -> Ite
         subprocess.run(initdb, cwd=data, stdout=subprocess.DEVNULL, check=True, timeout=120)
         settings = [f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="]
         settings += [f"--fsync={syncs}", "--wal_level=logical", "--wal_retrieve_retry_interval=500", "--log_statement=ddl"]
-        with running([*user, f"{programs}/postgres", "-D", data, *settings], log):
+        with running([*user, f"{programs}/postgres", "-D", data, *settings, *flags], log):
             try:
                 query(url([port], "postgres"), "SELECT 1")
                 yield
