@@ -29,7 +29,7 @@ pub(crate) enum CheckKind {
     Search,
     /// To find a key that must exist. Only a deletion outdates it.
     Existence,
-    /// For a statement that had to leave its snapshot. Any write outdates it, and it cannot be repeated.
+    /// For a fence, or a statement that had to leave its snapshot. Any write outdates it, and it cannot be repeated.
     Snapshot,
 }
 

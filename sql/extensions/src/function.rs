@@ -46,8 +46,6 @@ pub struct Call<'a> {
     pub session: &'a SessionView,
     /// The resolved result type.
     pub result: PgType,
-    /// The call is part of an index expression, so its result must be that of earlier releases to the last bit.
-    pub is_indexed: bool,
 }
 
 /// Whether a function gives the same for the same arguments.

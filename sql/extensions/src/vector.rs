@@ -8,12 +8,13 @@ use sql_types::special::vector::{components, dimensions, of_components, rounded,
 use sql_types::{Datum, PgType};
 
 pub use self::distance::Distance;
-use self::distance::{Summation, check_dimensions, inner_product};
+use self::distance::{check_dimensions, inner_product};
 use crate::function::{ORDERING, Result, comparisons, double, function, integer};
 use crate::{Call, Extension, ExtensionType, Function};
 
 pub(crate) const EXTENSION: Extension = Extension {
-    added_functions: "hamming_distance jaccard_distance l2_norm",
+    added_functions: "hamming_distance jaccard_distance l2_norm halfvec_eq halfvec_ne halfvec_lt halfvec_le halfvec_gt \
+        halfvec_ge halfvec_cmp halfvec_add halfvec_sub halfvec_mul halfvec_concat halfvec_negative_inner_product",
     types: &[
         ExtensionType { ty: PgVector, io_functions: ["vector_in", "vector_out", "vector_recv", "vector_send"] },
         ExtensionType { ty: HalfVector, io_functions: ["halfvec_in", "halfvec_out", "halfvec_recv", "halfvec_send"] },
@@ -42,10 +43,8 @@ pub(crate) const EXTENSION: Extension = Extension {
             &[HalfVector, Int4, Int4],
         ),
         &[
-            function("hamming_distance", &[Bit; 2], Float8, |call, a| measure(Distance::Hamming, call, a))
-                .operators(&["<~>"]),
-            function("jaccard_distance", &[Bit; 2], Float8, |call, a| measure(Distance::Jaccard, call, a))
-                .operators(&["<%>"]),
+            function("hamming_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Hamming, a)).operators(&["<~>"]),
+            function("jaccard_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Jaccard, a)).operators(&["<%>"]),
         ],
     ],
     first_oid: 15_400,
@@ -54,14 +53,11 @@ pub(crate) const EXTENSION: Extension = Extension {
 
 const fn distances(negative_product: &'static str, pair: &'static [PgType]) -> [Function; 5] {
     [
-        function("l2_distance", pair, Float8, |call, a| measure(Distance::L2, call, a)).operators(&["<->"]),
-        function("l1_distance", pair, Float8, |call, a| measure(Distance::L1, call, a)).operators(&["<+>"]),
-        function("inner_product", pair, Float8, |call, a| {
-            inner_product(&a[0], &a[1], summation(call)).map(Datum::Float8)
-        }),
-        function(negative_product, pair, Float8, |call, a| measure(Distance::InnerProduct, call, a))
-            .operators(&["<#>"]),
-        function("cosine_distance", pair, Float8, |call, a| measure(Distance::Cosine, call, a)).operators(&["<=>"]),
+        function("l2_distance", pair, Float8, |_, a| measure(Distance::L2, a)).operators(&["<->"]),
+        function("l1_distance", pair, Float8, |_, a| measure(Distance::L1, a)).operators(&["<+>"]),
+        function("inner_product", pair, Float8, |_, a| inner_product(&a[0], &a[1]).map(Datum::Float8)),
+        function(negative_product, pair, Float8, |_, a| measure(Distance::InnerProduct, a)).operators(&["<#>"]),
+        function("cosine_distance", pair, Float8, |_, a| measure(Distance::Cosine, a)).operators(&["<=>"]),
     ]
 }
 
@@ -127,13 +123,8 @@ pub fn average(ty: PgType, sums: &Datum, count: i64) -> Result {
     of_components(ty, sums.elements().iter().map(|sum| (double(sum) / count as f64) as f32))
 }
 
-fn measure(distance: Distance, call: &Call<'_>, a: &[Datum]) -> Result {
-    distance.summed(&a[0], &a[1], summation(call)).map(Datum::Float8)
-}
-
-/// The entries of an index must not depend on the release that computed them.
-fn summation(call: &Call<'_>) -> Summation {
-    if call.is_indexed { Summation::InOrder } else { Summation::InLanes }
+fn measure(distance: Distance, a: &[Datum]) -> Result {
+    distance.between(&a[0], &a[1]).map(Datum::Float8)
 }
 
 fn zip(left: &Datum, right: &Datum) -> Result<impl Iterator<Item = (f32, f32)>> {

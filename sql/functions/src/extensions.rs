@@ -50,8 +50,7 @@ pub(super) fn register(r: &mut Registry) {
 fn value(call: &Call<'_>, arguments: &[Datum]) -> Result<Datum, SqlError> {
     match declaration(call)?.body {
         Body::Own(body) => {
-            let Call { context, result, is_indexed, .. } = *call;
-            body(&sql_extensions::Call { session: context.session, result, is_indexed }, arguments)
+            body(&sql_extensions::Call { session: call.context.session, result: call.result }, arguments)
         }
         Body::Pattern(..) => rows(call, arguments)?.next().unwrap_or(Ok(Datum::Null)),
     }

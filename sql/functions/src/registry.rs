@@ -42,8 +42,6 @@ pub(super) struct Call<'a> {
     pub typmods: &'a [i32],
     pub result: PgType,
     pub origin: Option<&'static Origin>,
-    /// See [`Resolved::is_indexed`].
-    pub is_indexed: bool,
     /// See [`Resolved::letters`].
     pub letters: Letters,
     /// See [`Resolved::order`].
@@ -359,24 +357,9 @@ pub struct Resolved {
     pub(super) prepared: Prepared,
     /// It is an `obj_description` that may ask for a large object. Only the executor can read such a comment.
     pub reads_large_objects: bool,
-    /// See [`sql_extensions::Call::is_indexed`]. Equality ignores it, so that queries still match the index.
-    pub(super) is_indexed: bool,
 }
 
 impl Resolved {
-    /// The same call as part of an index expression.
-    pub fn in_index(&self) -> Resolved {
-        Resolved {
-            types: self.types.clone(),
-            typmods: self.typmods.clone(),
-            result: self.result.clone(),
-            order: self.order.clone(),
-            prepared: Prepared::default(),
-            is_indexed: true,
-            ..*self
-        }
-    }
-
     /// Whether its result depends on the collation of its arguments.
     pub fn uses_collation(&self) -> bool {
         let is_of_strings = self.types.iter().take(2).all(|ty| ty.is_string());
@@ -503,7 +486,6 @@ impl Resolved {
             interrupt::check()?;
         }
         let call = Call {
-            is_indexed: self.is_indexed,
             context,
             types: &self.types,
             typmods: &self.typmods,

@@ -78,7 +78,6 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<Resolved, SqlError> {
         order: None,
         prepared,
         reads_large_objects: false,
-        is_indexed: false,
     })
 }
 
@@ -265,6 +264,5 @@ pub fn range_constructor(ty: PgType, given: &[PgType], spreads: bool) -> Option<
         order: None,
         prepared: Default::default(),
         reads_large_objects: false,
-        is_indexed: false,
     })
 }

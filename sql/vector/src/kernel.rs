@@ -37,10 +37,31 @@ pub fn sum(term: Term, left: &[f32], right: &[f32]) -> f32 {
     sum_of(term, left, right, |x| x)
 }
 
-/// The sum over big-endian 32-bit floats.
+/// The sum over big-endian 32-bit floats, from left to right. Only the terms are computed side by side: indexes and
+/// partitions on a distance have stored its last bits, which another order of additions would change.
 #[multiversion(targets("x86_64+avx512f+avx512bw", "x86_64+avx2"))]
 pub fn sum_singles(term: Term, left: &[u8], right: &[u8]) -> f32 {
-    sum_of(term, left.as_chunks().0, right.as_chunks().0, f32::from_be_bytes)
+    let [sum] = match term {
+        Term::Product => in_order(left, right, |x, y| [Term::Product.of(x, y)]),
+        Term::SquaredDifference => in_order(left, right, |x, y| [Term::SquaredDifference.of(x, y)]),
+        Term::AbsoluteDifference => in_order(left, right, |x, y| [Term::AbsoluteDifference.of(x, y)]),
+    };
+    sum
+}
+
+/// The sums of `x * y`, `x * x` and `y * y`, each as [`sum_singles`] gives it.
+#[multiversion(targets("x86_64+avx512f+avx512bw", "x86_64+avx2"))]
+pub fn products_of_singles(left: &[u8], right: &[u8]) -> [f32; 3] {
+    in_order(left, right, |x, y| [x * y, x * x, y * y])
+}
+
+#[inline(always)]
+fn in_order<const N: usize>(left: &[u8], right: &[u8], terms: impl Fn(f32, f32) -> [f32; N]) -> [f32; N] {
+    let pairs = left.as_chunks().0.iter().zip(right.as_chunks().0);
+    pairs.fold([0.0; N], |sums, (x, y)| {
+        let terms = terms(f32::from_be_bytes(*x), f32::from_be_bytes(*y));
+        std::array::from_fn(|at| sums[at] + terms[at])
+    })
 }
 
 /// The sum over finite, big-endian 16-bit floats.

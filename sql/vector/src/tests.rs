@@ -3,7 +3,7 @@ use rand::{Rng, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use crate::code::{Estimator, encode};
-use crate::kernel::{Term, sum, sum_halves, sum_singles};
+use crate::kernel::{Term, products_of_singles, sum, sum_halves, sum_singles};
 use crate::{Metric, Space, kmeans};
 
 const TERMS: [Term; 3] = [Term::Product, Term::SquaredDifference, Term::AbsoluteDifference];
@@ -22,8 +22,14 @@ fn sums_agree_with_double_precision_at_every_length() {
             let expected: f64 = pair[0].iter().zip(&pair[1]).map(|(x, y)| f64::from(term.of(*x, *y))).sum();
             let found = sum(term, &pair[0], &pair[1]);
             assert!((f64::from(found) - expected).abs() < 1e-3, "{term:?} of {dimensions}");
-            assert_eq!(sum_singles(term, &left, &right), found);
+
+            let in_order = pair[0].iter().zip(&pair[1]).fold(0.0, |sum, (x, y)| sum + term.of(*x, *y));
+            assert_eq!(sum_singles(term, &left, &right), in_order);
         }
+
+        let products =
+            [(&left, &right), (&left, &left), (&right, &right)].map(|(x, y)| sum_singles(Term::Product, x, y));
+        assert_eq!(products_of_singles(&left, &right), products);
     }
 }
 

@@ -44,7 +44,9 @@ pub enum ReadKind {
     /// It looks for what would break a constraint. It holds at the commit whatever the level; below SERIALIZABLE it sees the newest
     /// data for that, not the snapshot.
     Constraint,
-    /// Likewise, of keys that are to exist until the commit. Their rows get key share locks.
+    /// Likewise, but repeating the constraint checks at the commit does not make up for a change.
+    Fence,
+    /// As [`ReadKind::Constraint`], of keys that are to exist until the commit. Their rows get key share locks.
     Existence,
     /// It sees what [`ReadKind::Constraint`] sees, and is not refreshed. REQUIRES: as [`ReadKind::Unverified`].
     Newest,
@@ -456,7 +458,11 @@ impl Transaction {
                     state.lock_requests_open -= u32::from(locks);
                     if !self.historical && kind.is_verified() {
                         let cap_bytes = self.gateway.settings.read_span_bytes;
-                        let why = if kind == ReadKind::Existence { CheckKind::Existence } else { CheckKind::Search };
+                        let why = match kind {
+                            ReadKind::Existence => CheckKind::Existence,
+                            ReadKind::Fence => CheckKind::Snapshot,
+                            _ => CheckKind::Search,
+                        };
                         for span in covered(&response) {
                             match &check {
                                 Some(check) => {
@@ -495,7 +501,7 @@ impl Transaction {
             ReadKind::Existence if locks || state.meta.isolation() == Isolation::ReadCommitted => {
                 Some(CheckTime { at: Timestamp::MIN, uncertainty_limit: state.meta.uncertainty_limit })
             }
-            ReadKind::Existence | ReadKind::Constraint | ReadKind::Newest => {
+            ReadKind::Existence | ReadKind::Constraint | ReadKind::Fence | ReadKind::Newest => {
                 Some(CheckTime { at: self.gateway.hlc.now()?, uncertainty_limit: self.gateway.hlc.uncertainty_limit() })
             }
         })

@@ -43,7 +43,11 @@ impl Workload for Vectors {
         let statements = [
             "CREATE EXTENSION IF NOT EXISTS vector",
             "DROP TABLE IF EXISTS vectors",
-            "CREATE TABLE IF NOT EXISTS vectors (id int PRIMARY KEY, v vector(3)) WITH (autovacuum_enabled = false)",
+            // A commit that repeats the checks of a foreign key must still notice a closed fence.
+            "CREATE TABLE IF NOT EXISTS sources (id int PRIMARY KEY)",
+            "INSERT INTO sources VALUES (1) ON CONFLICT DO NOTHING",
+            "CREATE TABLE IF NOT EXISTS vectors (id int PRIMARY KEY, v vector(3), source int DEFAULT 1 REFERENCES sources) \
+             WITH (autovacuum_enabled = false)",
             "CREATE INDEX IF NOT EXISTS near ON vectors USING hnsw (v vector_l2_ops)",
         ];
         for sql in statements {

@@ -218,15 +218,7 @@ impl Binder<'_> {
         let bound = binder.stored_resolved(stored);
         self.exprs.columns = binder.exprs.columns;
         self.exprs.view_levels = self.exprs.view_levels.max(binder.exprs.view_levels);
-
-        let mut bound = bound?;
-        bound.walk_mut(&mut |part| match &mut part.op {
-            Op::Call(function) if column.is_virtual() && function.extension().is_some() => {
-                *function = Arc::new(function.in_index());
-            }
-            _ => {}
-        });
-        Ok(bound)
+        bound
     }
 }
 

@@ -17,6 +17,9 @@ use super::{Resolver, Value};
 use crate::errors::Result;
 use crate::tree::Comparison;
 
+/// The built-in operators that came after users could define their own of these symbols. Any of theirs that fits wins.
+const YIELDING_SYMBOLS: [&str; 2] = ["<~>", "<%>"];
+
 impl Resolver<'_> {
     /// The user-defined operator that is the best match for these operands, if it is not a built-in one.
     pub(super) fn user_operator(
@@ -69,7 +72,8 @@ impl Resolver<'_> {
         });
 
         // An exact match wins. For this test, an untyped operand has the type of the other.
-        let built_in = if qualifier.is_empty() { built_in_signatures(symbol) } else { Vec::new() };
+        let with_built_in = qualifier.is_empty() && !YIELDING_SYMBOLS.contains(&symbol);
+        let built_in = if with_built_in { built_in_signatures(symbol) } else { Vec::new() };
         let sides = operands.iter().zip(operands.iter().rev());
         let exact =
             Vec::from_iter(sides.map(|(own, other)| if own.base == PgType::Unknown { other } else { own }.declared()));
@@ -84,7 +88,7 @@ impl Resolver<'_> {
 
         candidates.retain(|(_, types)| !built_in.contains(types));
         let signatures = Vec::from_iter(candidates.iter().map(|(_, types)| types.clone()).chain(built_in));
-        let chosen = choose_routine(symbol, &given, &signatures, qualifier.is_empty())?;
+        let chosen = choose_routine(symbol, &given, &signatures, with_built_in)?;
         Ok(chosen.and_then(|index| candidates.get(index)).map(|(operator, _)| Arc::clone(operator)))
     }
 

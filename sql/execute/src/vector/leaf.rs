@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_context::memory::Hold;
 use txn::{GetOptions, KeyValue, Page, Revalidated, ScanRequest, Transaction};
 
 use super::Result;
@@ -44,12 +45,14 @@ pub(super) struct Leaf {
 }
 
 impl Leaf {
+    /// `memory` is charged while a leaf of several pages is read.
     pub async fn read(
         transaction: &Transaction,
         cache: &Cache,
         keys: &TreeKeys,
         id: NodeId,
         GetOptions { own_writes, kind, .. }: GetOptions,
+        mut memory: Hold,
     ) -> Result<Arc<Leaf>> {
         let request = ScanRequest { own_writes, kind, max_bytes: PAGE_BYTES, ..keys.entries(id) };
         let (cached, validator) = match cache.get(&request.start) {
@@ -69,6 +72,8 @@ impl Leaf {
             let page = transaction.scan(&request.clone().resumed(rest)).await?;
             leaf.extend(keys, &page.rows);
             resume = page.resume;
+            memory.grow(page.rows.iter().map(|entry| entry.key.len() + entry.value.len()).sum())?;
+            sql_context::interrupt::check()?;
         }
 
         let leaf = Arc::new(leaf);

@@ -89,7 +89,7 @@ impl<'a> Tree<'a> {
         }
 
         // The lock may be lost with a leaseholder, so the commit verifies the read as well.
-        let options = GetOptions { lock: LockStrength::Share, kind: ReadKind::Constraint, ..GetOptions::default() };
+        let options = GetOptions { lock: LockStrength::Share, kind: ReadKind::Fence, ..GetOptions::default() };
         loop {
             let epoch = tree.head.as_ref().map_or(0, |head| head.epoch);
             let fence = transaction.get_within(&[tree.keys.fence(epoch)], options, usize::MAX).await?.pop().flatten();

@@ -70,7 +70,8 @@ pub(crate) fn initial_entries(table: &Table, index: &IndexDescriptor, row: &[Dat
 /// Writes the entries of new rows. REQUIRES: rows that had their primary keys have been [removed](remove).
 pub(crate) async fn add(running: &Running, table: &Table, rows: &[IndexedRow<'_>]) -> Result<()> {
     let mut by_tree = BTreeMap::<_, Vec<_>>::new();
-    for placement in placements(table, rows)? {
+    for placement in placements(table, rows) {
+        let placement = placement?;
         by_tree.entry(placement.tree.clone()).or_default().push(placement);
     }
 
@@ -100,7 +101,11 @@ pub(crate) async fn add(running: &Running, table: &Table, rows: &[IndexedRow<'_>
 
 /// Deletes the entries of old rows. Their locators are locked, so that upkeep leaves those entries where they are.
 pub(crate) async fn remove(running: &Running, table: &Table, rows: &[IndexedRow<'_>]) -> Result<()> {
-    let (transaction, placements) = (&running.transaction, placements(table, rows)?);
+    // A row from before an online build may have a key that is too large for an entry.
+    let may_have_entry =
+        |placed: &Result<_>| !placed.as_ref().is_err_and(|error| error.code == sql_error::code::PROGRAM_LIMIT_EXCEEDED);
+    let (transaction, placements) = (&running.transaction, placements(table, rows).filter(may_have_entry));
+    let placements: Vec<Placement<'_>> = placements.collect::<Result<_>>()?;
     let locators = Vec::from_iter(placements.iter().map(|own| own.tree.locator(&own.primary_key)));
     let stored = transaction.get_many(locators.clone(), LockStrength::Exclusive).await?;
 
@@ -114,6 +119,6 @@ pub(crate) async fn remove(running: &Running, table: &Table, rows: &[IndexedRow<
     Ok(())
 }
 
-fn placements<'r>(table: &Table, rows: &[IndexedRow<'r>]) -> Result<Vec<Placement<'r>>> {
-    rows.iter().filter_map(|row| Placement::of(table, *row).transpose()).collect()
+fn placements<'r>(table: &Table, rows: &[IndexedRow<'r>]) -> impl Iterator<Item = Result<Placement<'r>>> {
+    rows.iter().filter_map(|row| Placement::of(table, *row).transpose())
 }

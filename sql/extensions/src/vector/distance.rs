@@ -1,9 +1,9 @@
 //! The distances that a vector index can order by. They are summed in single precision, as in pgvector.
 
 use sql_error::{SqlError, checkpoint};
-use sql_types::special::vector::{components, dimensions, type_of};
+use sql_types::special::vector::{dimensions, type_of};
 use sql_types::{Datum, PgType};
-use sql_vector::kernel::{Term, sum_halves, sum_singles};
+use sql_vector::kernel::{Term, products_of_singles, sum_halves, sum_singles};
 
 use crate::function::Result;
 
@@ -22,13 +22,6 @@ pub enum Distance {
     Hamming,
     /// Among the bits that either string has set, the fraction that only one has.
     Jaccard,
-}
-
-/// The order in which the terms of a distance are added. It decides the last bits of the result.
-#[derive(Clone, Copy)]
-pub(super) enum Summation {
-    InLanes,
-    InOrder,
 }
 
 impl Distance {
@@ -62,17 +55,12 @@ impl Distance {
     /// # Errors
     /// 22000 if their dimensions differ.
     pub fn between(self, left: &Datum, right: &Datum) -> Result<f64> {
-        self.summed(left, right, Summation::InLanes)
-    }
-
-    pub(super) fn summed(self, left: &Datum, right: &Datum, summation: Summation) -> Result<f64> {
         Ok(match self {
-            Distance::L2 => sum(Term::SquaredDifference, left, right, summation)?.sqrt(),
-            Distance::InnerProduct => -inner_product(left, right, summation)?,
-            Distance::L1 => sum(Term::AbsoluteDifference, left, right, summation)?,
+            Distance::L2 => sum(Term::SquaredDifference, left, right)?.sqrt(),
+            Distance::InnerProduct => -inner_product(left, right)?,
+            Distance::L1 => sum(Term::AbsoluteDifference, left, right)?,
             Distance::Cosine => {
-                let product = inner_product(left, right, summation)?;
-                let squares = inner_product(left, left, summation)? * inner_product(right, right, summation)?;
+                let (product, squares) = product_and_squares(left, right)?;
                 1.0 - (product / squares.sqrt()).clamp(-1.0, 1.0)
             }
             Distance::Hamming => count_bits(left, right, |x, y| x != y)?,
@@ -84,8 +72,20 @@ impl Distance {
     }
 }
 
-pub(super) fn inner_product(left: &Datum, right: &Datum, summation: Summation) -> Result<f64> {
-    sum(Term::Product, left, right, summation)
+pub(super) fn inner_product(left: &Datum, right: &Datum) -> Result<f64> {
+    sum(Term::Product, left, right)
+}
+
+/// The inner product, and the product of the squared norms.
+fn product_and_squares(left: &Datum, right: &Datum) -> Result<(f64, f64)> {
+    if type_of(left) == PgType::HalfVector {
+        return Ok((inner_product(left, right)?, inner_product(left, left)? * inner_product(right, right)?));
+    }
+    check_dimensions(PgType::PgVector, dimensions(left), dimensions(right))?;
+    checkpoint::work(left.encoded_bytes().len());
+
+    let [product, left, right] = products_of_singles(left.encoded_bytes(), right.encoded_bytes()).map(f64::from);
+    Ok((product, left * right))
 }
 
 pub(super) fn check_dimensions(ty: PgType, left: usize, right: usize) -> Result<()> {
@@ -95,15 +95,15 @@ pub(super) fn check_dimensions(ty: PgType, left: usize, right: usize) -> Result<
     Err(SqlError::new("22000", format!("different {} dimensions {left} and {right}", ty.typname())))
 }
 
-fn sum(term: Term, left: &Datum, right: &Datum, summation: Summation) -> Result<f64> {
+fn sum(term: Term, left: &Datum, right: &Datum) -> Result<f64> {
     let ty = type_of(left);
     check_dimensions(ty, dimensions(left), dimensions(right))?;
     checkpoint::work(left.encoded_bytes().len());
 
-    Ok(f64::from(match summation {
-        Summation::InOrder => components(left).zip(components(right)).fold(0.0, |sum, (x, y)| sum + term.of(x, y)),
-        Summation::InLanes if ty == PgType::HalfVector => sum_halves(term, left.encoded_bytes(), right.encoded_bytes()),
-        Summation::InLanes => sum_singles(term, left.encoded_bytes(), right.encoded_bytes()),
+    let (left, right) = (left.encoded_bytes(), right.encoded_bytes());
+    Ok(f64::from(match ty {
+        PgType::HalfVector => sum_halves(term, left, right),
+        _ => sum_singles(term, left, right),
     }))
 }
 

@@ -24,6 +24,9 @@ use crate::vector::{Result, corrupt};
 /// The leaves that are read concurrently, and the rows of an initial leaf that are fetched for one step.
 const LEAVES_AT_ONCE: usize = 128;
 const ROWS_AT_ONCE: usize = 1_024;
+const TREES_AT_ONCE: usize = 16;
+
+const ESTIMATOR_BYTES_PER_DIMENSION: usize = 128;
 
 /// Data without structure would double the leaves until it has read all. The limit grows with the entries that are taken.
 const REACH_MAX: f64 = 8.0;
@@ -102,19 +105,25 @@ impl<'a> Candidates<'a> {
     async fn widen(&mut self, source: &Source<'_>) -> Result<()> {
         self.reach = (2.0 * self.reach).max(1.0);
         let (effort, reach) = (self.effort, self.reach);
-        let unfinished = self.probes.iter_mut().filter(|probe| !probe.is_exhausted);
-        let reads = Vec::from_iter(unfinished.map(|probe| probe.read(source, effort, reach)));
+        let mut unfinished = Vec::from_iter(self.probes.iter_mut().filter(|probe| !probe.is_exhausted));
 
         let mut candidates = Vec::new();
-        for (leaf, reach, estimates) in try_join_all(reads).await?.into_iter().flatten() {
-            self.memory.grow(leaf.bytes() + estimates.len() * size_of::<Candidate>())?;
-            let number = self.leaves.len() as u32;
-            candidates.extend((0..).zip(estimates).map(|(position, estimate)| Candidate {
-                estimate,
-                leaf: number,
-                position,
-            }));
-            self.leaves.push((leaf, reach));
+        for probes in unfinished.chunks_mut(TREES_AT_ONCE) {
+            let new_estimators =
+                probes.iter().filter(|probe| probe.query.is_none() && probe.tree.head.is_some()).count();
+            self.memory.grow(new_estimators * ESTIMATOR_BYTES_PER_DIMENSION * source.column.space(0).dimensions())?;
+
+            let reads = Vec::from_iter(probes.iter_mut().map(|probe| probe.read(source, effort, reach)));
+            for (leaf, reach, estimates) in try_join_all(reads).await?.into_iter().flatten() {
+                self.memory.grow(leaf.bytes() + estimates.len() * size_of::<Candidate>())?;
+                let number = self.leaves.len() as u32;
+                candidates.extend((0..).zip(estimates).map(|(position, estimate)| Candidate {
+                    estimate,
+                    leaf: number,
+                    position,
+                }));
+                self.leaves.push((leaf, reach));
+            }
         }
         self.heap.append(&mut candidates.into());
         sql_context::interrupt::check()
@@ -181,13 +190,14 @@ impl Probe<'_> {
     /// Also asks for the upkeep that a writer's node has lost.
     async fn read_leaf(&self, source: &Source<'_>, id: NodeId, is_draining: bool) -> Result<Arc<Leaf>> {
         let Tree { transaction, cache, keys, .. } = &self.tree;
-        let leaf = Leaf::read(transaction, cache, keys, id, source.options).await?;
+        let leaf = Leaf::read(transaction, cache, keys, id, source.options, source.running.memory.hold(0)?).await?;
 
         let queue = &source.running.resources.vector_upkeep;
+        let is_spare = leaf.len() == 0 && self.tree.head.as_ref().is_some_and(|head| head.open_leaves > 1);
         if is_draining {
             queue.note_draining(keys);
-        } else if leaf.len() > LeafSizes::current().max {
-            queue.note_large(&source.running.transaction, keys, id);
+        } else if is_spare || leaf.len() > LeafSizes::current().max {
+            queue.note_size(&source.running.transaction, keys, id, is_spare);
         }
         Ok(leaf)
     }

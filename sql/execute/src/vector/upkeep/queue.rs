@@ -95,8 +95,15 @@ impl Queue {
         state.changes.insert(task, changes);
     }
 
-    pub(in crate::vector) fn note_large(&self, reader: &Arc<Transaction>, tree: &TreeKeys, leaf: NodeId) {
-        self.push(Task::on(tree, Step::Check { leaf, may_merge: false }), Duration::ZERO, Some(reader));
+    /// For a leaf that a search has found to be too large, or empty.
+    pub(in crate::vector) fn note_size(
+        &self,
+        reader: &Arc<Transaction>,
+        tree: &TreeKeys,
+        leaf: NodeId,
+        is_empty: bool,
+    ) {
+        self.push(Task::on(tree, Step::Check { leaf, may_merge: is_empty }), Duration::ZERO, Some(reader));
     }
 
     /// The node that has split the leaf normally retires it first.

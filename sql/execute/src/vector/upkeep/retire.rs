@@ -36,8 +36,14 @@ pub(super) async fn run(organizer: &Organizer<'_>, keys: &TreeKeys) -> Result<Ve
     let (mut mover, mut is_finished) = (Mover::new(organizer, keys), true);
     for (leaf, epoch) in &draining {
         if is_previous_closed && *epoch < head.epoch {
-            mover.drain(*leaf).await?;
-            is_finished &= organizer.transact(|own| remove_if_empty(organizer, own, keys, *leaf)).await?;
+            let removal = async {
+                mover.drain(*leaf).await?;
+                organizer.transact(|own| remove_if_empty(organizer, own, keys, *leaf)).await
+            };
+            is_finished &= match removal.await {
+                Err(error) if error.code == sql_error::code::LOCK_NOT_AVAILABLE => false,
+                is_removed => is_removed?,
+            };
         } else {
             is_finished = false;
         }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use shortcuts::Shortcut;
+use sql_context::memory::ClientMemory;
 use sql_vector::code::Estimator;
 use sql_vector::{Metric, Space, kmeans};
 use txn::{ReadKind, ScanRequest, Transaction};
@@ -140,7 +141,15 @@ async fn reassign_neighbors(
 
         let from_new = Estimator::new(Metric::Euclidean, new.centroid.to_vec());
         for neighbor in nearest {
-            let leaf = Leaf::read(&transaction, cache, keys, neighbor.id, UNVERIFIED).await?;
+            let leaf = Leaf::read(
+                &transaction,
+                cache,
+                keys,
+                neighbor.id,
+                UNVERIFIED,
+                ClientMemory::new(&organizer.resources.memory).nothing(),
+            )
+            .await?;
             let from_own = Estimator::new(Metric::Euclidean, neighbor.centroid.to_vec());
             let [new, own] = [&from_new, &from_own].map(|from| from.estimate(&neighbor.centroid, &leaf.codes));
 

@@ -38,7 +38,7 @@ pub(super) fn plan(search: &Search<'_>, group: &Group, set: &tree::SetOperation,
     let is_append = set.kind == SetKind::Union && set.all;
     let passed = match is_append {
         true => Required {
-            order: own_prefix(&required.order, &set.columns),
+            order: own_prefix(search, &required.order, &set.columns),
             is_unordered: required.is_unordered && group.inputs.iter().all(|input| member(input).is_some()),
             ..required.clone()
         },
@@ -112,11 +112,12 @@ fn discount_lookup(
 }
 
 /// The leading keys that can be computed from the union's columns, even for rows that are discarded later.
-fn own_prefix(order: &[OrderKey], columns: &[ColumnId]) -> Vec<OrderKey> {
+fn own_prefix(search: &Search<'_>, order: &[OrderKey], columns: &[ColumnId]) -> Vec<OrderKey> {
     let own = |key: &OrderKey| {
-        // The vectors of an index all have one length, so their distance fails for all rows or for none.
         let is_own = |value: &&Expr| {
-            value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && (key.is_approximate || !may_fail(value))
+            // The distance to vectors of one length fails for all rows or for none.
+            let is_uniform = key.is_approximate && !value.uses(|id| search.context.ty(id).typmod < 0);
+            value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && (is_uniform || !may_fail(value))
         };
         Some(OrderKey { values: vec![key.values.iter().find(is_own)?.clone()], ..*key })
     };
