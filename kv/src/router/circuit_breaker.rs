@@ -15,6 +15,9 @@ use tokio::time::Instant;
 /// How often a silent node is asked whether it is back.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// For how long a failed attempt counts as evidence.
+const SILENCE_LIFETIME: Duration = Duration::from_secs(3);
+
 /// How to go about sending something to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Approach {
@@ -34,10 +37,17 @@ pub(super) struct CircuitBreaker {
 
 #[derive(Debug)]
 struct Silence {
-    /// The first failure since the node last answered.
+    /// The first and the latest of a series of failures without long gaps.
     since: Instant,
+    failed: Instant,
     /// The latest attempt.
     tried: Instant,
+}
+
+impl Silence {
+    fn is_recent(&self) -> bool {
+        self.failed.elapsed() < SILENCE_LIFETIME
+    }
 }
 
 #[allow(clippy::disallowed_methods, reason = "measures silence; virtual under simulation")]
@@ -58,7 +68,9 @@ impl CircuitBreaker {
     /// A node did not answer.
     pub fn trip(&self, node: u64) {
         let now = Instant::now();
-        self.silent.lock().entry(node).or_insert(Silence { since: now, tried: now }).tried = now;
+        let mut silent = self.silent.lock();
+        let since = silent.get(&node).filter(|silence| silence.is_recent()).map_or(now, |silence| silence.since);
+        silent.insert(node, Silence { since, failed: now, tried: now });
     }
 
     /// A node answered, whatever it said.
@@ -66,9 +78,12 @@ impl CircuitBreaker {
         self.silent.lock().remove(&node);
     }
 
-    /// The time since a node first failed to answer, unless it has answered since.
+    /// The time from a node's first failure to answer to its latest. Zero if it has answered since, or has not been
+    /// tried lately and so may be back.
     pub fn silence_of(&self, node: u64) -> Duration {
-        self.silent.lock().get(&node).map_or(Duration::ZERO, |silence| silence.since.elapsed())
+        let silent = self.silent.lock();
+        let recent = silent.get(&node).filter(|silence| silence.is_recent());
+        recent.map_or(Duration::ZERO, |silence| silence.failed - silence.since)
     }
 }
 
