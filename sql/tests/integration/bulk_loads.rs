@@ -3,7 +3,7 @@
 use sql::types::Datum;
 use sql::{Row, SqlSettings};
 
-use crate::support::{in_runtime, nodes, run, session};
+use crate::support::{copy_in, in_runtime, nodes, run, session};
 
 /// The temporary table keeps the write buffer from growing beyond 4 MiB.
 const TABLES: &str = "
@@ -64,5 +64,18 @@ fn a_load_does_not_outdate_an_earlier_foreign_key_check() {
             INSERT INTO child SELECT 1, repeat('x', 2000) FROM generate_series(1, 60);
             COMMIT; SELECT FROM child";
         assert_eq!(run(&mut client, text).await.expect(text).len(), 60);
+    });
+}
+
+#[test]
+fn copy_reports_a_violation_before_a_later_malformed_line() {
+    in_runtime(async {
+        let node = nodes(1, 7, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        run(&mut a, "CREATE TABLE t (n int NOT NULL)").await.unwrap();
+
+        let mut lines = copy_in(&mut a, "COPY t FROM STDIN").await;
+        lines.write("\\N\nx\n".into()).await.unwrap();
+        assert_eq!(lines.finish().await.unwrap_err().code, "23502");
     });
 }

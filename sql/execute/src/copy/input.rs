@@ -370,7 +370,16 @@ impl CopyIn {
             self.lines += 1;
             let row = match guarded(|| Ok(self.row(fields))).unwrap_or_else(|error| Err(error.into())) {
                 Ok(row) => Some(row),
-                Err(error) => self.skip(error, fields).map(|()| None).map_err(|error| self.in_line(error, fields))?,
+                Err(error) => match self.skip(error, fields) {
+                    Ok(()) => None,
+                    Err(error) => {
+                        // As in PostgreSQL, an earlier line's violation of NOT NULL or CHECK is reported first.
+                        let error = self.in_line(error, fields);
+                        self.lines -= 1;
+                        Box::pin(self.admit(&lines[..given.len()], given)).await?;
+                        return Err(error);
+                    }
+                },
             };
             // Batches are sized by their text, but a short field such as `1e100000` can be a large value.
             let value_bytes: usize = row.iter().flatten().map(Datum::heap_bytes).sum();
