@@ -63,6 +63,7 @@ pub const MUTANTS: &[&[&str]] = &[
     sql_changefeed::mutation::NAMES,
     sql_jobs::mutation::NAMES,
     sql_schedule::mutation::NAMES,
+    sql_housekeeping::mutation::NAMES,
     sql_subscribe::mutation::NAMES,
     sql_catalog::mutation::NAMES,
     sql_plan::mutation::NAMES,

@@ -262,7 +262,10 @@ fn broken(message: &str) -> Failure {
 
 fn failure(error: SqlError) -> Failure {
     let parts = [Some(error.message.as_str()), error.detail.as_deref(), error.hint.as_deref()];
-    Failure { code: Some(error.code.to_owned()), message: parts.into_iter().flatten().collect::<Vec<_>>().join(" / ") }
+    Failure {
+        code: Some(error.sqlstate().to_owned()),
+        message: parts.into_iter().flatten().collect::<Vec<_>>().join(" / "),
+    }
 }
 
 async fn run(session: &mut Session, text: &str, delivery: Delivery) -> Result<Rows, SqlError> {

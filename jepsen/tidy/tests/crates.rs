@@ -151,6 +151,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql-changefeed",
         &["txn", "sql-jobs", "sql-catalog", "sql-changes", "sql-execute", "sql-slots", "sql-destination", "sql-backup"],
     ),
+    ("sql-housekeeping", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-bind", "sql-schedule"]),
     ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
     (
         "sql-session",
@@ -165,6 +166,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-coordination",
             "sql-storage",
             "sql-schedule",
+            "sql-housekeeping",
             "sql-changefeed",
             "sql-destination",
             "sql-stats",
@@ -193,6 +195,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "sql-subscribe",
             "sql-peers",
             "sql-schedule",
+            "sql-housekeeping",
             "sql-changefeed",
             "sql-destination",
             "sql-schema",

@@ -26,6 +26,7 @@
 //! | [`temporary`] | change temporary tables under savepoints | the rows match a model, also after they move to the ranges |
 //! | [`transactions`] | append to lists or write registers, and read them | strict serializability, by cycles of dependencies |
 //! | [`triples`] | insert a row into each of three tables in a transaction | acknowledged ones are read at once, and at the end in all tables or none |
+//! | [`housekeeping`] | write rows during batched UPDATEs and row TTL | each row changes once, and extended rows stay |
 //! | [`vectors`] | write vectors while their index splits and merges leaves | a search of all leaves finds every row once |
 //! | [`write_skew`] | insert a row if there is none | of two, one does |
 //!
@@ -46,6 +47,7 @@ pub mod comments;
 pub mod counter;
 pub mod ddl;
 pub mod foreign_keys;
+pub mod housekeeping;
 pub mod locks;
 pub mod long_fork;
 pub mod monotonic;
@@ -145,16 +147,18 @@ const REGISTRY: &[(&str, fn() -> Box<dyn Workload>)] = &[
 
 /// The names of all workloads, including those that need a cluster with regions, or a second cluster.
 pub fn names_with_regional() -> Vec<&'static str> {
-    [names(), regional::names(), vec![backup::NAME, prepared::NAME, changes::NAME, vectors::NAME]].concat()
+    [names(), regional::names(), vec![backup::NAME, prepared::NAME, changes::NAME, vectors::NAME, housekeeping::NAME]]
+        .concat()
 }
 
-/// The workloads that need the simulator's clients, a second cluster, prepared transactions or an extension.
+/// The workloads that need the simulator's clients, a second cluster, prepared transactions, an extension or jobs.
 const SIMULATED: &[(&str, fn() -> Box<dyn Workload>)] = &[
     (notify::NAME, || Box::new(notify::Notify)),
     (pipeline::NAME, || Box::new(pipeline::Pipelines)),
     (backup::NAME, || Box::new(backup::Backups::default())),
     (prepared::NAME, || Box::new(prepared::PreparedAppends)),
     (changes::NAME, || Box::new(changes::Changes)),
+    (housekeeping::NAME, || Box::new(housekeeping::Housekeeping)),
     (vectors::NAME, || Box::new(vectors::Vectors)),
 ];
 

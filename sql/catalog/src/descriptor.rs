@@ -35,6 +35,7 @@ mod publication;
 mod region;
 mod role;
 mod routine;
+mod row_ttl;
 mod row_type;
 mod sequence;
 mod statistics;
@@ -78,6 +79,7 @@ pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody,
 };
+pub use row_ttl::RowTtl;
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use subscription::{SubscriptionDescriptor, SubscriptionOptions};

@@ -106,9 +106,9 @@ pub use descriptor::{
     Abbreviation, BaseRelation, CheckDescriptor, ColumnDescriptor, ColumnTuning, Counter, DatabaseDescriptor,
     Deferrability, Dependency, Descriptor, DomainDefinition, DroppedAttribute, EnumLabel, Exclusion,
     ForeignKeyDescriptor, Identity, IndexColumn, IndexDescriptor, IndexKind, IndexMethod, Locale, NotNullConstraint,
-    NotNullOptions, OnCommit, PartitionDescriptor, RangeDefinition, ReferentialAction, RelationKind, SchemaDescriptor,
-    SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart, TypeDefinition,
-    TypeDescriptor, Updatability, ViewDefinition,
+    NotNullOptions, OnCommit, PartitionDescriptor, RangeDefinition, ReferentialAction, RelationKind, RowTtl,
+    SchemaDescriptor, SequenceDescriptor, StatisticsDescriptor, StatisticsKind, TableDescriptor, TableLock, TablePart,
+    TypeDefinition, TypeDescriptor, Updatability, ViewDefinition,
 };
 pub use descriptor::{
     Acl, AclItem, CHECKPOINT_OID, Command, ConstraintTrigger, DATABASE_OWNER_OID, DefaultPrivileges, Firing,

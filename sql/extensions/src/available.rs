@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 use sql_types::PgType;
 
 use crate::{
-    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pg_trgm, pgcrypto, unaccent, uuid_ossp,
-    vector,
+    Extension, citext, cube, earthdistance, fuzzystrmatch, hstore, isn, ltree, pg_cron, pg_trgm, pgcrypto, unaccent,
+    uuid_ossp, vector,
 };
 
 /// The extensions that CREATE EXTENSION accepts. Those without a module enable parts of the engine, such as operator classes.
-static EXTENSIONS: [Extension; 18] = [
+static EXTENSIONS: [Extension; 19] = [
     Extension::new("bloom", "1.0", "bloom access method - signature file based index"),
     Extension::new("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     Extension {
@@ -26,6 +26,7 @@ static EXTENSIONS: [Extension; 18] = [
     isn::EXTENSION,
     Extension { script: Some(include_str!("lo.sql")), ..Extension::new("lo", "1.1", "Large Object maintenance") },
     ltree::EXTENSION,
+    pg_cron::EXTENSION,
     Extension {
         other_functions: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",
         ..Extension::new(
@@ -59,6 +60,9 @@ impl Extension {
 
     /// The name of the extension that provides trigrams.
     pub const PG_TRGM: &str = "pg_trgm";
+
+    /// The name of the extension that schedules commands.
+    pub const PG_CRON: &str = "pg_cron";
 
     /// The name of pgvector.
     pub const VECTOR: &str = "vector";
@@ -97,7 +101,7 @@ impl Extension {
 
     /// Whether roles other than superusers may create it.
     pub fn is_trusted(&self) -> bool {
-        !matches!(self.name, Extension::PG_STAT_STATEMENTS | "bloom" | "earthdistance")
+        !matches!(self.name, Extension::PG_STAT_STATEMENTS | Extension::PG_CRON | "bloom" | "earthdistance")
     }
 
     /// Whether a function name is also known without its extension.

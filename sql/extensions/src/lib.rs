@@ -24,6 +24,7 @@ mod fuzzystrmatch;
 mod hstore;
 mod isn;
 mod ltree;
+pub mod pg_cron;
 pub mod pg_trgm;
 mod pgcrypto;
 pub mod unaccent;

@@ -48,6 +48,6 @@ pub use ownership::{cancel, lock, set_owner};
 pub use progress::{Progress, SpanSet};
 pub use record::{IndexBuild, JobId, JobRecord, JobStatus, NewJob};
 pub use registry::Jobs;
-pub use store::{list, payload_at, payloads, transact};
+pub use store::{forget, list, payload_at, payloads, transact};
 pub use waits::{Waiting, Waits, waiting_for};
 pub use worker::JobCounts;

@@ -233,13 +233,21 @@ pub(crate) async fn scan(transaction: &Transaction, prefix: &'static [u8]) -> Re
     Ok(records)
 }
 
+/// Deletes the record of a finished job.
+///
+/// # Errors
+/// As any write.
+pub async fn forget(transaction: &Transaction, id: JobId) -> Result<(), SqlError> {
+    transaction.delete(key(FINISHED, id)).await?;
+    Ok(transaction.delete(key(WAIT, id)).await?)
+}
+
 /// Deletes the records of the jobs that finished before a time.
 pub(crate) async fn delete_finished(database: &Database, before_ns: u64) -> Result<(), SqlError> {
     transact(database, |transaction| async move {
         for record in scan(&transaction, FINISHED).await? {
             if record.modified_ns < before_ns {
-                transaction.delete(key(FINISHED, record.id)).await?;
-                transaction.delete(key(WAIT, record.id)).await?;
+                forget(&transaction, record.id).await?;
             }
         }
         Ok(())

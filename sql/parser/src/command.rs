@@ -56,6 +56,7 @@ impl StatementKind {
             Kind::CheckTable { .. } => "CHECK TABLE",
             Kind::CheckReplicas { .. } => "CHECK REPLICAS",
             Kind::Backup(backup) => of_backup(&backup.action),
+            Kind::Batch(_) => "BATCH",
             Kind::Changefeed(crate::ChangefeedStatement::Create(_)) => "CREATE CHANGEFEED",
             Kind::Changefeed(crate::ChangefeedStatement::Show) => "SHOW",
             Kind::Jobs(jobs) => of_jobs(jobs.action),

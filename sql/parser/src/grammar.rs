@@ -12,6 +12,7 @@ mod access;
 mod aggregate;
 mod any_object;
 mod backup;
+mod batch;
 mod call;
 mod cast;
 mod changefeed;

@@ -34,6 +34,7 @@ pub(crate) fn of_statement(kind: &StatementKind) -> Result<usize, SqlError> {
     match kind {
         StatementKind::Sql(statement) => measured(statement),
         StatementKind::Dml(dml) => of_dml(dml),
+        StatementKind::Batch(batch) => of_dml(&batch.dml),
         StatementKind::Prepare { statement, .. }
         | StatementKind::Explain(Explain { statement: Explained::Statement(statement), .. })
         | StatementKind::Copy(CopyStatement { source: CopySource::Query(statement), .. }) => of_preparable(statement),

@@ -34,6 +34,7 @@
 mod access_statement;
 mod annotations;
 mod backup_statement;
+mod batch_statement;
 mod call_sites;
 mod changefeed_statement;
 mod command;
@@ -78,6 +79,7 @@ pub use annotations::{
     Annotations, BETWEEN_SYMMETRIC, Cycle, FrameExclusion, ROWS_FROM, Search, Traversal, sort_key_parts,
 };
 pub use backup_statement::{BackupAction, BackupOption, BackupStatement, BackupTargets, Subdirectory, TablePattern};
+pub use batch_statement::BatchStatement;
 pub use call_sites::{CallSite, call_sites};
 pub use changefeed_statement::{ChangefeedStatement, CreateChangefeed};
 pub use connection_statement::{ConnectionAction, ConnectionStatement};

@@ -167,6 +167,7 @@ impl Statement {
             }
             Kind::Object(_) | Kind::Type(_) | Kind::CreateSchema { .. } => DDL,
 
+            Kind::Batch(_) => Properties { log_level: LogLevel::Mod, ..WRITE },
             Kind::Backup(backup) if !backup.creates_job() => PLAIN,
             Kind::Schedule(ScheduleStatement::Show(_)) | Kind::Changefeed(crate::ChangefeedStatement::Show) => PLAIN,
             Kind::Connection(connection) if matches!(connection.action, ConnectionAction::Show) => PLAIN,

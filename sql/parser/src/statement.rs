@@ -112,6 +112,8 @@ pub enum StatementKind {
     Sessions(SessionsStatement),
     /// CREATE CHANGEFEED or SHOW CHANGEFEED JOBS.
     Changefeed(crate::changefeed_statement::ChangefeedStatement),
+    /// BATCH UPDATE or BATCH DELETE.
+    Batch(Box<crate::BatchStatement>),
     /// A statement about jobs.
     Jobs(crate::job_statement::JobStatement),
     /// CREATE, SHOW, PAUSE, RESUME or DROP SCHEDULE.
@@ -376,6 +378,7 @@ pub fn walk_statement(statement: &Statement, visit: &mut dyn FnMut(Step<'_>)) {
         match &**statement.kind {
             StatementKind::Sql(tree) => walk(tree, visit),
             StatementKind::Dml(tree) => walk(tree, visit),
+            StatementKind::Batch(batch) => walk(&batch.dml, visit),
             StatementKind::Cursor(CursorStatement::Declare { query, .. }) => walk(query, visit),
             StatementKind::Table(table) => match &**table {
                 crate::TableStatement::CreateAs { query: Preparable::Query(query), .. } => walk(query, visit),

@@ -210,6 +210,11 @@ impl Peers {
         answers.into_iter().flat_map(into_sessions).collect()
     }
 
+    /// The sessions of the nodes that answer.
+    pub async fn answering_sessions(&self) -> Vec<SessionReport> {
+        self.ask_all(&Question::Sessions, "", None).await.into_iter().flat_map(into_sessions).collect()
+    }
+
     /// Whether a transaction of several statements may be open in a database. It may be at a node that does not answer, for as long as
     /// its lease on the catalog holds.
     ///

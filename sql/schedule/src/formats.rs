@@ -3,7 +3,7 @@
 use sql_jobs::JobId;
 
 use crate::schedule::Backup;
-use crate::{Definition, OnFailure, Recurrence, Schedule, store};
+use crate::{Definition, OnFailure, Recurrence, Schedule, store, timetable};
 
 #[test]
 fn schedules() {
@@ -33,4 +33,11 @@ fn schedules() {
     schedule.record_success(golden.json("Backup", Backup { job: JobId(5), subdirectory: "/d".into(), end_ns: 6 }));
     let definition = golden.json("Schedule", schedule).definition;
     golden.json("Definition, verifying", Definition { verifies_restore: true, ..definition });
+}
+
+#[test]
+fn timetables() {
+    let mut golden = golden::open!("timetables");
+    golden.bytes("state of an entry", timetable::key("CRON", "1/2"));
+    golden.json("State", timetable::State { schedule: "@daily".into(), since_seconds: 1, job: Some(JobId(2)) });
 }

@@ -1,4 +1,4 @@
-//! Backup schedules.
+//! Backup schedules, and the [timetables](Timetable) of other recurring jobs.
 //!
 //! ```text
 //!   due ─▶ one transaction: job, protected timestamp, record ─▶ the job ends ─▶ delete expired backups ─▶ record
@@ -23,8 +23,10 @@ mod schedule;
 mod scheduler;
 mod step;
 mod store;
+mod timetable;
 
 pub use recurrence::Recurrence;
 pub use schedule::{Definition, OnFailure, Schedule};
 pub use scheduler::{BackupHealth, Scheduler};
 pub use store::{create, freeze_owners, list, lock, remove, set_owner, write};
+pub use timetable::{Entry, Timetable};

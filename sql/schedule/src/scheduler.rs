@@ -14,11 +14,12 @@ use sql_error::stack::contained_async;
 use txn::TxnOptions;
 
 use crate::schedule::Schedule;
+use crate::timetable::{self, Timetable};
 use crate::{step, store};
 
 /// The time between polls while a schedule is due or running, and while none is.
-const POLL_MIN: Duration = Duration::from_secs(1);
-const POLL_MAX: Duration = Duration::from_secs(10);
+pub(crate) const POLL_MIN: Duration = Duration::from_secs(1);
+pub(crate) const POLL_MAX: Duration = Duration::from_secs(10);
 
 /// A node's scheduler.
 pub struct Scheduler {
@@ -55,6 +56,11 @@ impl Scheduler {
         scheduler
     }
 
+    /// Starts the jobs of a timetable at their times. Its name is stored.
+    pub fn follow(&self, name: &'static str, timetable: Arc<dyn Timetable>) {
+        self.node.database.tasks().spawn("timetable", timetable::follow(Arc::downgrade(&self.node), name, timetable));
+    }
+
     /// The metrics. The age keeps growing while the node cannot poll.
     pub fn health(&self) -> BackupHealth {
         let state = self.state.lock();
@@ -79,7 +85,7 @@ impl Scheduler {
 
     /// Returns the time until the next poll.
     async fn poll(self: &Arc<Self>) -> Result<Duration, SqlError> {
-        let Node { database, cluster, .. } = &*self.node;
+        let database = &self.node.database;
         let now = database.now()?;
         let transaction = database.begin(TxnOptions { as_of: Some(now), ..TxnOptions::default() })?;
         transaction.set_non_blocking(true);
@@ -92,7 +98,7 @@ impl Scheduler {
         state.last_success_ns = last_success_ns;
         state.failing_schedules = schedules.iter().filter(|schedule| schedule.is_failing(now.wall_ns)).count() as u64;
         drop(state);
-        if cluster.peers().iter().any(|peer| peer.is_live && peer.node_id < database.gateway()) {
+        if !is_in_charge(&self.node) {
             return Ok(POLL_MAX);
         }
 
@@ -119,6 +125,11 @@ impl Scheduler {
             scheduler.state.lock().stepping.remove(&schedule.id);
         });
     }
+}
+
+/// Whether this is the live node with the lowest ID.
+pub(crate) fn is_in_charge(node: &Node) -> bool {
+    !node.cluster.peers().iter().any(|peer| peer.is_live && peer.node_id < node.database.gateway())
 }
 
 async fn run(scheduler: Weak<Scheduler>) {

@@ -7,6 +7,7 @@
 //! ```
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use sql_error::SqlError;
 use txn::{LockStrength, ScanRequest, Transaction};
 
@@ -20,17 +21,25 @@ pub(crate) const LAST_ID: &[u8] = b"\x03q\x7ft";
 /// # Errors
 /// As any read.
 pub async fn list(transaction: &Transaction) -> Result<Vec<Schedule>, SqlError> {
-    let whole = ScanRequest::over(Bytes::from_static(RECORDS), kv_types::keys::prefix_end(RECORDS));
+    Ok(scan(transaction, RECORDS).await?.into_iter().map(|(_, schedule)| schedule).collect())
+}
+
+/// The keys with a prefix, and their decoded values.
+pub(crate) async fn scan<T: DeserializeOwned>(
+    transaction: &Transaction,
+    prefix: &[u8],
+) -> Result<Vec<(Bytes, T)>, SqlError> {
+    let whole = ScanRequest::over(Bytes::copy_from_slice(prefix), kv_types::keys::prefix_end(prefix));
     let mut next = Some(ScanRequest { max_bytes: 1 << 20, ..whole });
-    let mut schedules = Vec::new();
+    let mut records = Vec::new();
     while let Some(request) = next {
         let page = transaction.scan(&request).await?;
         for row in &page.rows {
-            schedules.push(serde_json::from_slice(&row.value).map_err(SqlError::internal)?);
+            records.push((row.key.clone(), serde_json::from_slice(&row.value).map_err(SqlError::internal)?));
         }
         next = page.resume.map(|rest| request.resumed(rest));
     }
-    Ok(schedules)
+    Ok(records)
 }
 
 /// Locks and reads a schedule.

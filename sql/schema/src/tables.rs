@@ -13,6 +13,7 @@ pub(crate) mod lock_table;
 pub(crate) mod partition_bound;
 pub(crate) mod partition_parts;
 pub(crate) mod retype;
+pub(crate) mod row_ttl;
 pub(crate) mod sequence;
 pub(crate) mod statistics;
 pub(crate) mod streamed;

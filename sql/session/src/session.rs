@@ -18,6 +18,7 @@ mod execute;
 mod flows;
 mod function_call;
 mod historical_source;
+mod housekeeping;
 mod imported_snapshot;
 mod large_objects;
 mod limits;
@@ -54,6 +55,7 @@ mod tracking;
 mod transaction;
 mod turns;
 mod two_phase;
+mod unattended;
 mod undo;
 mod utility;
 mod weight;
@@ -219,6 +221,8 @@ pub struct Session {
     event_progress: Option<Box<sql_schema::EventProgress>>,
     /// The job of the current BACKUP or RESTORE.
     created_job: Option<utility::backup::CreatedJob>,
+    /// The job that the running statement waits for.
+    awaited_job: Option<sql_jobs::JobId>,
     /// The running statement, if its duration may have to be logged.
     timed_statement: Option<Box<statement_log::TimedStatement>>,
     tracker: tracking::Tracker,
@@ -276,6 +280,7 @@ impl Session {
             repeats_statement: false,
             event_progress: None,
             created_job: None,
+            awaited_job: None,
             timed_statement: None,
             tracker: tracking::Tracker::default(),
             tracer: statement_trace::Tracer::default(),

@@ -239,6 +239,7 @@ impl Shared {
         sql_schema::register_schema_changes(&shared.schema_node(), detached, shared.sessions.clone());
         sql_backup::register(&shared.backups, sql_restore::plan_trials);
         sql_subscribe::register(&shared.jobs, Shared::subscription_host(Arc::downgrade(shared)));
+        sql_housekeeping::register(&shared.jobs, &shared.scheduler, &Shared::housekeeping_host(Arc::downgrade(shared)));
         protection::start(shared);
         garbage::start(shared);
         replication_health::start(shared);

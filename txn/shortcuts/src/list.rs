@@ -200,6 +200,8 @@ shortcuts! {
     VectorSplits = "vector-splits",
     /// A node caches the inner nodes, centroids and leaves of vector indexes.
     VectorCache = "vector-cache",
+    /// Batched DML and row TTL rest between their batches while clients are active.
+    HousekeepingRest = "housekeeping-rest",
     /// Table rows are fetched only after a limit.
     LateFetch = "late-fetch",
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clock::Random;
-use jepsen_workloads::workload::{Load, backup, changes, notify, online_ddl, pipeline, prepared, regional, vectors};
+use jepsen_workloads::workload::{
+    Load, backup, changes, housekeeping, notify, online_ddl, pipeline, prepared, regional, vectors,
+};
 
 use super::RunOptions;
 use crate::plan::harsh::{has_merges, has_returning, has_starved};
@@ -110,7 +112,7 @@ pub fn settings_of(options: &RunOptions) -> SimSettings {
     }
     match options.workload.as_str() {
         backup::NAME => allow_backups(&mut settings),
-        prepared::NAME | changes::NAME | vectors::NAME => settings.upgrades = false,
+        prepared::NAME | changes::NAME | vectors::NAME | housekeeping::NAME => settings.upgrades = false,
         pipeline::NAME => share_write_buffers(options, &mut settings),
         // Several notifications should be pending at once.
         notify::NAME => settings.rate = settings.rate.map(|rate| 3 * rate),

@@ -46,6 +46,8 @@ pub enum Site<'a> {
     PartitionBound(&'a ColumnDescriptor),
     /// An expression of CREATE STATISTICS.
     Statistics(&'a Arc<Table>),
+    /// The `ttl_expiration_expression` of a table.
+    Expiry(&'a Arc<Table>),
     /// The WHERE clause of a table in a publication.
     RowFilter(&'a Arc<Table>),
     /// The USING clause of ALTER COLUMN TYPE, with the column as it will be.
@@ -57,6 +59,7 @@ impl<'a> Site<'a> {
         match self {
             Site::Default(_) | Site::ParameterDefault(_) => "DEFAULT expressions",
             Site::Check(_) | Site::DomainCheck(_) => "check constraint",
+            Site::Expiry(_) => "row TTL",
             Site::Generated(..) => "column generation expression",
             Site::IndexExpression(_) => "index expression",
             Site::IndexPredicate(_) => "index predicate",
@@ -77,6 +80,7 @@ impl<'a> Site<'a> {
             | Site::IndexPredicate(table)
             | Site::PartitionKey(table)
             | Site::Statistics(table)
+            | Site::Expiry(table)
             | Site::RowFilter(table)
             | Site::Transform(table, _) => Some(table),
         }
@@ -131,7 +135,9 @@ impl Binder<'_> {
                 Site::Check(_) | Site::DomainCheck(_) | Site::IndexPredicate(_) | Site::RowFilter(_) => {
                     resolver.expression_as(expr, PgType::Bool)
                 }
-                Site::IndexExpression(_) | Site::Statistics(_) => Ok(resolver.typed_expression(expr)?.node),
+                Site::IndexExpression(_) | Site::Statistics(_) | Site::Expiry(_) => {
+                    Ok(resolver.typed_expression(expr)?.node)
+                }
                 Site::Default(column)
                 | Site::PartitionBound(column)
                 | Site::Generated(_, column)
@@ -162,7 +168,7 @@ impl Binder<'_> {
             Site::Check(_) | Site::DomainCheck(_) => self.condition(tree, root, "CHECK")?,
             Site::IndexPredicate(_) => self.condition(tree, root, "WHERE")?,
             Site::RowFilter(_) => self.condition(tree, root, "PUBLICATION WHERE")?,
-            Site::IndexExpression(_) | Site::Statistics(_) => self.typed_expression(tree, root)?,
+            Site::IndexExpression(_) | Site::Statistics(_) | Site::Expiry(_) => self.typed_expression(tree, root)?,
             _ => self.expression(tree, root)?,
         };
 

@@ -62,9 +62,8 @@ impl Grammar<'_, '_> {
     pub(super) fn write(&mut self) -> Result<Box<Write>> {
         let write = match self.peek() {
             "insert" => self.insert(),
-            "update" => self.update(),
             "merge" => self.merge(),
-            _ => self.delete(),
+            _ => self.update_or_delete(),
         };
         write.map(Box::new)
     }
@@ -156,21 +155,34 @@ impl Grammar<'_, '_> {
         }
     }
 
-    fn update(&mut self) -> Result<Write> {
-        self.advance();
-        let is_only = self.at("only");
-        let (table, alias) = self.target_table()?;
-        self.expect("set")?;
-        let command = Command::Update(self.list(Self::assignment)?, self.row_selection("from")?);
-        Ok(Write { table, is_only, alias, command, returning: self.returning()? })
+    fn update_or_delete(&mut self) -> Result<Write> {
+        let mut write = self.write_until_where()?;
+        if let Command::Update(_, selection) | Command::Delete(selection) = &mut write.command {
+            selection.cursor = self.behind("where current of", Self::name)?;
+            if selection.cursor.is_none() {
+                selection.condition = self.behind("where", Self::expression)?.map(Box::new);
+            }
+        }
+        write.returning = self.returning()?;
+        Ok(write)
     }
 
-    fn delete(&mut self) -> Result<Write> {
-        self.expect("delete from")?;
+    /// UPDATE or DELETE, without WHERE and RETURNING.
+    pub(super) fn write_until_where(&mut self) -> Result<Write> {
+        let is_update = self.take("update");
+        if !is_update {
+            self.expect("delete from")?;
+        }
         let is_only = self.at("only");
         let (table, alias) = self.target_table()?;
-        let command = Command::Delete(self.row_selection("using")?);
-        Ok(Write { table, is_only, alias, command, returning: self.returning()? })
+
+        let command = if is_update {
+            self.expect("set")?;
+            Command::Update(self.list(Self::assignment)?, self.other_tables("from")?)
+        } else {
+            Command::Delete(self.other_tables("using")?)
+        };
+        Ok(Write { table, is_only, alias, command, returning: None })
     }
 
     /// `table [[AS] alias]`. SET cannot be the alias, although it is not reserved.
@@ -182,11 +194,9 @@ impl Grammar<'_, '_> {
         Ok((name, alias))
     }
 
-    fn row_selection(&mut self, keyword: &str) -> Result<RowSelection> {
+    fn other_tables(&mut self, keyword: &str) -> Result<RowSelection> {
         let from = self.behind(keyword, Self::sources)?.unwrap_or_default();
-        let cursor = self.behind("where current of", Self::name)?;
-        let condition = if cursor.is_some() { None } else { self.behind("where", Self::expression)?.map(Box::new) };
-        Ok(RowSelection { from, condition, cursor })
+        Ok(RowSelection { from, condition: None, cursor: None })
     }
 
     /// `column = value`, or `(column, …) = row`.

@@ -58,6 +58,7 @@ impl Grammar<'_, '_> {
             _ if self.at("create changefeed") || self.at("show changefeed jobs") => {
                 return self.changefeed_statement().map(StatementKind::Changefeed);
             }
+            ("batch", _) => return self.batch_statement().map(Box::new).map(StatementKind::Batch),
             ("alter", "changefeed") => Err(SqlError::unsupported("ALTER CHANGEFEED")),
             _ if self.at_connection_statement() => {
                 return self.connection_statement().map(Box::new).map(StatementKind::Connection);

@@ -178,6 +178,8 @@ impl Ddl<'_> {
 
     /// Writes a table, and returns it as the transaction now sees it.
     pub(crate) async fn put_table(&mut self, mut descriptor: TableDescriptor) -> Result<Arc<Table>, SqlError> {
+        crate::tables::row_ttl::check(self, &descriptor)?;
+
         // The previous release accepts and ignores these hints, so they must not fail a statement during an upgrade. A table
         // that has some already got them through a node whose gate opened earlier.
         if let Err(gated) = self.node.cluster.require(Feature::STORED_TUNING_HINTS)

@@ -4,15 +4,20 @@
 //! invalid parameter, it is dropped with a warning.
 
 use sql_bind::normalize;
+use sql_catalog::RowTtl;
 use sql_context::activity::Activity;
 use sql_context::settings::boolean;
 use sql_error::{SqlError, code};
 use sqlparser::ast::{Expr, Ident, SqlOption};
 
-use self::Values::{Boolean, BooleanOrAuto, Integer, Real, Words};
+use self::Values::{Boolean, BooleanOrAuto, Integer, Real, Text, Words};
 
 /// Names with their values, in the order in which they were set.
 pub(crate) type Parameters = Vec<(String, String)>;
+
+/// CockroachDB's other options of row TTL.
+const UNSUPPORTED_TTL_OPTIONS: [&str; 4] =
+    ["ttl_expire_after", "ttl_disable_changefeed_replication", "ttl_label_metrics", "ttl_row_stats_poll_interval"];
 
 /// The kind of object that parameters are given for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,6 +40,7 @@ enum Values {
     Integer(i32, i32),
     Real(f64, f64),
     Words(&'static [&'static str]),
+    Text,
 }
 
 /// Validates the parameters of a new table or view. `oids = false` and the default tablespace are not stored.
@@ -73,6 +79,7 @@ pub(crate) fn without_invalid(options: &[SqlOption], target: Target<'_>, session
     for option in options {
         let name = name_of(option);
         let is_hint = match target {
+            Target::Table if RowTtl::has_option(&name) => false,
             Target::Table => {
                 target.values(&name).is_some()
                     || ["autovacuum_", "toast.", "vacuum_"].iter().any(|family| name.starts_with(family))
@@ -98,6 +105,10 @@ pub(crate) fn validated(options: &[SqlOption], target: Target<'_>) -> Result<Par
     let mut parameters = Parameters::new();
     for option in options {
         let (name, value) = name_and_value(option)?;
+        if target == Target::Table && UNSUPPORTED_TTL_OPTIONS.contains(&name.as_str()) {
+            return Err(SqlError::unsupported(format!("the table option {name}"))
+                .hint("Give a row's expiry with ttl_expiration_expression."));
+        }
         let values = target.values(&name).ok_or_else(|| invalid(format!("unrecognized parameter \"{name}\"")))?;
         if parameters.iter().any(|(other, _)| *other == name) {
             return Err(invalid(format!("parameter \"{name}\" specified more than once")));
@@ -116,9 +127,11 @@ pub(crate) fn set(parameters: &mut Parameters, options: &[SqlOption], target: Ta
     Ok(())
 }
 
-/// `RESET (…)`. As in PostgreSQL, an unknown name is no error.
+/// `RESET (…)`. As in PostgreSQL, an unknown name is no error. `ttl` stands for all options of row TTL.
 pub(crate) fn reset(parameters: &mut Parameters, names: &[Ident]) {
-    parameters.retain(|(own, _)| names.iter().all(|name| normalize(name) != *own));
+    for name in names.iter().map(normalize) {
+        parameters.retain(|(own, _)| *own != name && !(name == "ttl" && RowTtl::has_option(own)));
+    }
 }
 
 fn name_and_value(option: &SqlOption) -> Result<(String, String), SqlError> {
@@ -145,7 +158,11 @@ impl Target<'_> {
             (Table, "parallel_workers") => Integer(0, 1024),
             (Table, "autovacuum_analyze_threshold") => Integer(0, i32::MAX),
             (Table, "autovacuum_analyze_scale_factor") => Real(0.0, 100.0),
-            (Table, "user_catalog_table")
+            (Table, "ttl") => Words(&["on", "true"]),
+            (Table, "ttl_expiration_expression" | "ttl_job_cron") => Text,
+            (Table, "ttl_select_batch_size" | "ttl_delete_batch_size") => Integer(1, 100_000),
+            (Table, "ttl_select_rate_limit" | "ttl_delete_rate_limit") => Integer(0, i32::MAX),
+            (Table, "user_catalog_table" | "ttl_pause")
             | (View, "security_barrier" | "security_invoker")
             | (Index("btree"), "deduplicate_items")
             | (Index("brin"), "autosummarize")
@@ -205,6 +222,7 @@ impl Values {
 
         let (number, min, max) = match self {
             Boolean | BooleanOrAuto if boolean(name, &value).is_ok() => return Ok(value),
+            Text => return Ok(value),
             BooleanOrAuto if word == "auto" => return Ok(word),
             Words(words) if words.contains(&&*word) => return Ok(word),
             Boolean => return Err(malformed("boolean")),

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use kv_types::version::Feature;
 use sql_bind::normalize;
-use sql_catalog::{Catalog, CatalogObject, Descriptor, Extension, ExtensionDescriptor, Privileges};
+use sql_catalog::{Catalog, CatalogObject, Descriptor, Extension, ExtensionDescriptor, Privileges, SchemaDescriptor};
 use sql_context::names::quote_identifier;
 use sql_error::{SqlError, code};
+use sql_extensions::pg_cron;
 use sqlparser::ast::Ident;
 
 use crate::context::{CommandTag, Ddl, done};
@@ -43,11 +44,15 @@ pub(crate) async fn create_extension(
     }
     if name == Extension::PG_STAT_STATEMENTS {
         ddl.node.cluster.require(Feature::STATEMENT_STATISTICS)?;
+    } else if name == Extension::PG_CRON {
+        ddl.node.cluster.require(Feature::v6("the extension pg_cron"))?;
     } else if name == "lo" {
         ddl.node.cluster.require(Feature::v6("the extension lo"))?;
     } else if extension.needs_version_5 {
         ddl.node.cluster.require(NEW_EXTENSIONS)?;
     }
+    let fixed_schema = if name == Extension::PG_CRON { Some(prepare_cron_schema(ddl, schema).await?) } else { None };
+    let (catalog, schema) = (ddl.catalog(), fixed_schema.as_ref().or(schema));
     if schema.is_some_and(|schema| normalize(schema) == "pg_catalog") {
         return Err(SqlError::unsupported("an extension in pg_catalog"));
     }
@@ -90,6 +95,33 @@ pub(crate) async fn create_extension(
         comment,
     };
     ddl.put_descriptor(Descriptor::Extension(extension.clone())).await.and(Ok(Some(extension)))
+}
+
+/// Creates the schema of pg_cron, whose jobs all belong to one database. PostgreSQL's dumps name `pg_catalog` for it.
+async fn prepare_cron_schema(ddl: &mut Ddl<'_>, given: Option<&Ident>) -> Result<Ident, SqlError> {
+    let (catalog, view) = (ddl.catalog(), ddl.view());
+    let is_superuser = |role: u32| catalog.role(role).is_some_and(|role| role.is_superuser);
+    let refusal = |message: String| SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+    if given.is_some_and(|given| !["pg_catalog", pg_cron::SCHEMA].contains(&normalize(given).as_str())) {
+        return Err(SqlError::unsupported("pg_cron in another schema than \"cron\""));
+    }
+
+    let installed = catalog.extensions().find(|other| other.name == Extension::PG_CRON && is_superuser(other.owner));
+    if let Some(database) = installed.and_then(|other| catalog.database_by_id(catalog.database_of(other.id)?)) {
+        return Err(refusal(format!("pg_cron is already installed in database \"{}\"", database.name))
+            .hint("Schedule jobs for other databases with cron.schedule_in_database."));
+    }
+
+    match catalog.schema(view.database_id, pg_cron::SCHEMA) {
+        Some(schema) if is_superuser(schema.owner) => {}
+        Some(_) => return Err(refusal("the schema \"cron\" must be owned by a superuser".to_owned())),
+        None => {
+            let id = ddl.node.manager.allocate_id().await?;
+            let schema = SchemaDescriptor::new(id, view.database_id, pg_cron::SCHEMA, view.user().id);
+            ddl.put_descriptor(Descriptor::Schema(schema)).await?;
+        }
+    }
+    Ok(Ident::new(pg_cron::SCHEMA))
 }
 
 /// The schemas of an extension and of those that it requires.

@@ -386,6 +386,7 @@ fn plan(
             let bound = if *with_data { bind(binder) } else { binder.without_checks(bind) };
             bound.map(|()| None)?
         }
+        StatementKind::Batch(batch) => super::utility::batch::bind(batch, binder).map(|()| None)?,
         StatementKind::Jobs(jobs) if let Some(query) = &jobs.ids => binder.query(query).map(|_| None)?,
         StatementKind::Schedule(syntax) => {
             syntax

@@ -1,6 +1,5 @@
 //! Runs the jobs of subscriptions on this node, with sessions that have no connection.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use async_methods::async_methods;
@@ -15,7 +14,8 @@ use sql_upstream::{Connection, ConnectionInfo};
 use txn::Transaction;
 
 use super::settings::Entered;
-use super::{ExecuteOptions, Outcome, Prepared, Session};
+use super::unattended::Unattended;
+use super::{Outcome, Session};
 use crate::shared::Shared;
 
 /// The settings that are taken from the owner and the database, besides those with a dot. Input, defaults and triggers depend
@@ -34,9 +34,6 @@ const SETTINGS: [(&str, &str); 7] = [
     ("application_name", "subscription"),
 ];
 
-/// A session's prepared statements start anew at this number.
-const PREPARED_MAX: usize = 512;
-
 impl Shared {
     /// The node, as the jobs of subscriptions use it. They do not keep it alive.
     pub(crate) fn subscription_host(node: Weak<Shared>) -> Arc<dyn Host> {
@@ -47,14 +44,11 @@ impl Shared {
 struct Node(Weak<Shared>);
 
 struct Subscriber {
-    /// `None` only while it is dropped.
-    session: Option<Session>,
+    /// The COPY under way, and the switch to its role. It is dropped before the session.
+    copy: Option<(Box<CopyIn>, Entered)>,
+    inner: Unattended,
     /// The subscription's OID.
     subscription: u32,
-    /// By role and text.
-    prepared: BTreeMap<(u32, String), Arc<Prepared>>,
-    /// The COPY under way, and the switch to its role.
-    copy: Option<(Box<CopyIn>, Entered)>,
 }
 
 impl Node {
@@ -97,21 +91,21 @@ impl Host for Node {
         if purpose == Purpose::Apply {
             session.settings.mark_as_applying();
         }
-        session.settings.begin(&database.locale, false, shared.connection_slots.limits, &shared.reported_settings);
-        session.rest();
-
-        let (session, prepared) = (Some(session), BTreeMap::new());
-        Ok(Box::new(Subscriber { session, subscription: subscription.id, prepared, copy: None }))
+        Ok(Box::new(Subscriber {
+            copy: None,
+            inner: Unattended::begin(session, database),
+            subscription: subscription.id,
+        }))
     }
 }
 
 impl Subscriber {
     fn session(&self) -> &Session {
-        self.session.as_ref().expect("it has not been dropped")
+        self.inner.session()
     }
 
     fn session_mut(&mut self) -> &mut Session {
-        self.session.as_mut().expect("it has not been dropped")
+        self.inner.session_mut()
     }
 
     /// Switches to a role. As in PostgreSQL, that is security-restricted unless the role could become the session's anyway.
@@ -132,30 +126,7 @@ impl Subscriber {
 
     /// Executes a statement as the current role. `is_alone` promises that its transaction has no other.
     async fn run(&mut self, statement: Statement, is_alone: bool) -> Result<Outcome, SqlError> {
-        let (types, values): (Vec<_>, Vec<_>) =
-            statement.params.into_iter().map(|(ty, value)| (Some(ty), value)).unzip();
-        let key = (statement.role, statement.sql);
-        let cached = self.prepared.get(&key).filter(|prepared| prepared.given == types).cloned();
-
-        let session = self.session_mut();
-        let options = ExecuteOptions {
-            end_of_implicit: is_alone,
-            cancel: session.termination().clone(),
-            ..ExecuteOptions::default()
-        };
-        if let Some(prepared) = cached {
-            return Box::pin(session.execute(&prepared, values, options)).await;
-        }
-
-        let parsed =
-            session.parse(&key.1)?.pop().ok_or_else(|| SqlError::internal("a subscription's statement is empty"))?;
-        let prepared = Box::pin(session.prepare(&parsed, &types, &options)).await?;
-        let outcome = Box::pin(session.execute(&prepared, values, options)).await;
-        if self.prepared.len() >= PREPARED_MAX {
-            self.prepared.clear();
-        }
-        self.prepared.insert(key, prepared);
-        outcome
+        self.inner.run(statement.role, statement.sql, statement.params, is_alone).await
     }
 }
 
@@ -197,7 +168,7 @@ impl LocalSession for Subscriber {
     }
 
     async fn write_copy(&mut self, data: Bytes) -> Result<(), SqlError> {
-        let (Some(session), Some((copy, _))) = (&mut self.session, &mut self.copy) else { return Err(no_copy()) };
+        let (session, Some((copy, _))) = (self.inner.session_mut(), &mut self.copy) else { return Err(no_copy()) };
         let cancel = session.termination().clone();
         session.write_copy(copy, data, &cancel).await?;
         session.take_notices();
@@ -227,17 +198,6 @@ impl LocalSession for Subscriber {
         // Ending the block leaves an implicit transaction, which the sync commits.
         session.open.explicit = false;
         session.sync().await
-    }
-}
-
-impl Drop for Subscriber {
-    fn drop(&mut self) {
-        self.copy = None;
-        let Some(mut session) = self.session.take() else { return };
-        session.shared.tasks.clone().spawn("close a subscription's session", async move {
-            session.fail().await;
-            session.close().await;
-        });
     }
 }
 

@@ -1,6 +1,7 @@
 //! Statements that are executed as they are read: SET and SHOW, PREPARE and EXECUTE, DDL, EXPLAIN.
 
 pub(super) mod backup;
+pub(super) mod batch;
 mod bottlenecks;
 mod changefeeds;
 mod cluster;
@@ -42,6 +43,7 @@ pub(super) fn columns(statement: &Statement) -> Option<Arc<[Column]>> {
         | StatementKind::ShowRanges { .. }
         | StatementKind::ShowNodes => show::columns(&statement.kind),
         StatementKind::Backup(about_backups) => Some(backup::columns(about_backups)),
+        StatementKind::Batch(syntax) => Some(backup::job_columns(syntax.is_detached)),
         StatementKind::Changefeed(syntax) => Some(changefeeds::columns(syntax)),
         StatementKind::Explain(explain) => explain::options(explain).ok().map(explain::columns),
         StatementKind::Sessions(about_sessions) => sessions::columns(*about_sessions),
@@ -92,6 +94,7 @@ impl Session {
             | StatementKind::CreateSchema { .. }
             | StatementKind::Object(_) => self.run_ddl(statement, types, params).await,
             StatementKind::Backup(about_backups) => Box::pin(backup::run(self, statement, about_backups, params)).await,
+            StatementKind::Batch(syntax) => Box::pin(batch::run(self, statement, syntax, types, params)).await,
             StatementKind::Changefeed(syntax) => Box::pin(changefeeds::run(self, statement, syntax, params)).await,
             StatementKind::Cursor(about_cursor) => self.use_cursor(about_cursor).await,
             StatementKind::Jobs(about_jobs) => Box::pin(jobs::run(self, statement, about_jobs, params)).await,

@@ -213,7 +213,11 @@ impl CreatedJob {
         if awaited != Awaited::Nothing {
             let is_reached =
                 |record: &JobRecord| awaited == Awaited::FirstCheckpoint && !record.progress.state.is_null();
-            let record = deadline.hold(cancel, Box::pin(jobs.finished_or(id, is_reached))).await.map_err(|error| {
+            session.awaited_job = Some(id);
+            let waited = deadline.hold(cancel, Box::pin(jobs.finished_or(id, is_reached))).await;
+            session.awaited_job = None;
+
+            let record = waited.map_err(|error| {
                 jobs.cancel_in_background(id);
                 error.hint(format!("Job {id} may still complete. See SHOW JOBS."))
             })?;
@@ -239,7 +243,7 @@ fn job_row(row: Vec<Datum>, tag: &'static str, is_detached: bool) -> Outcome {
     Outcome::Rows { columns: job_columns(is_detached), rows: RowStream::few(vec![row]), tag: RowsTag::Fixed(tag) }
 }
 
-fn job_columns(is_detached: bool) -> Arc<[Column]> {
+pub(super) fn job_columns(is_detached: bool) -> Arc<[Column]> {
     let all = [
         ("job_id", PgType::Int8),
         ("status", PgType::Text),

@@ -1,0 +1,60 @@
+//! Checks a table's row TTL whenever the table is written.
+//!
+//! The expiry is stored as text, so DDL that would change the meaning of a name in it is refused.
+
+use kv_types::version::Feature;
+use sql_bind::{Binder, Site};
+use sql_catalog::definition::Reference;
+use sql_catalog::{RowTtl, TableDescriptor};
+use sql_error::{SqlError, code};
+use sql_types::PgType;
+
+use crate::context::Ddl;
+use crate::definitions::{draft, functions};
+
+const ROW_TTL: Feature = Feature::v6("row TTL");
+
+pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlError> {
+    if !table.options.iter().any(|(name, _)| RowTtl::has_option(name)) {
+        return Ok(());
+    }
+    ddl.node.cluster.require(ROW_TTL)?;
+
+    let invalid = |message: &str| SqlError::new(code::INVALID_PARAMETER_VALUE, message);
+    let Some(ttl) = table.row_ttl() else {
+        return Err(
+            invalid("the options of row TTL need ttl_expiration_expression").hint("RESET (ttl) removes them all.")
+        );
+    };
+    if table.view.is_some() || ddl.catalog().is_temporary(table.schema_id) {
+        return Err(SqlError::unsupported("row TTL on a materialized view or a temporary table"));
+    }
+    if !table.has_primary_key {
+        return Err(SqlError::unsupported("row TTL on a table without a primary key"));
+    }
+    sql_extensions::pg_cron::check_schedule(ttl.cron)?;
+
+    let Err(error) = check_expression(ddl, table, ttl.expression) else { return Ok(()) };
+    let old = ddl.table_by_id(table.id);
+    if old.is_some_and(|old| old.row_ttl().is_some_and(|old| old.expression == ttl.expression)) {
+        let message = format!("the ttl_expiration_expression of table \"{}\" would become invalid", table.name);
+        return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)
+            .detail(error.message.clone())
+            .hint("RESET (ttl) first, and set it again afterwards."));
+    }
+    Err(SqlError::new(error.code, format!("invalid ttl_expiration_expression: {}", error.message)))
+}
+
+fn check_expression(ddl: &Ddl<'_>, table: &TableDescriptor, text: &str) -> Result<(), SqlError> {
+    let (context, expression) = (ddl.context(), sql_parser::parse_expression(text)?);
+    let mut binder = Binder::new(functions(&context), text, &[]);
+    let (definition, bound) = binder.resolve_expression(&expression, Site::Expiry(&draft(table)))?;
+
+    if bound.ty.base != PgType::TimestampTz {
+        return Err(SqlError::new(code::DATATYPE_MISMATCH, "it must have the type timestamp with time zone"));
+    }
+    if definition.references().iter().any(|reference| !matches!(reference, Reference::OwnColumn(_))) {
+        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "it may use only columns and built-in functions"));
+    }
+    Ok(())
+}
