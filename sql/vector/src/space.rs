@@ -84,7 +84,10 @@ impl Space {
             vector.iter_mut().zip(signs).for_each(|(x, sign)| *x *= sign);
             let start = if round % 2 == 0 { 0 } else { vector.len() - block };
             hadamard(&mut vector[start..start + block]);
-            mix_halves(&mut vector);
+            // After a transform of the whole vector, this would undo its last step.
+            if block < vector.len() {
+                mix_halves(&mut vector);
+            }
         }
         vector
     }

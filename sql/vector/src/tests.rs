@@ -64,7 +64,7 @@ fn the_rotation_and_the_code_never_change() {
     let space = Space::new(Metric::Cosine, 130, 42);
     let code = encode(&space.point((0..130).map(|at| at as f32).collect()), &space.point(vec![1.0; 130]));
     let hex = String::from_iter(code.iter().map(|byte| format!("{byte:02x}")));
-    assert_eq!(hex, "");
+    assert_eq!(hex, "073fbc3deca8903dfeff7f3f8925abe7be3172fba2a95ac112a077943b445d83c729392c");
 }
 
 #[test]
