@@ -44,6 +44,7 @@ mod multi_scan;
 mod nested;
 mod outcome;
 mod read;
+mod read_options;
 mod refresh;
 mod rivals;
 mod rollback;
@@ -74,7 +75,8 @@ pub use leased::{COMMIT_WINDOW, Expiration, LeasedReads};
 pub use lock::{HeldLocks, WaitPolicy};
 pub use nested::{NestedStatement, ReadOn, StatementView};
 pub use outcome::Outcome;
-pub use read::{GetOptions, OwnWrites, Page, ReadKind, Revalidated, ScanRequest};
+pub use read::{Page, Revalidated, ScanRequest};
+pub use read_options::{GetOptions, OwnWrites, ReadKind};
 pub use savepoint::{LockMark, Savepoint, StillHeld};
 pub use trailer::Trailer;
 

@@ -97,6 +97,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "sql-schema",
         &[
+            "sql-extensions",
             "sql-subscribe-state",
             "sql-upstream",
             "sql-peers",
@@ -151,8 +152,8 @@ const EDGES: &[(&str, &[&str])] = &[
         "sql-changefeed",
         &["txn", "sql-jobs", "sql-catalog", "sql-changes", "sql-execute", "sql-slots", "sql-destination", "sql-backup"],
     ),
-    ("sql-housekeeping", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-bind", "sql-schedule"]),
     ("sql-schedule", &["kv-types", "txn", "sql-jobs", "sql-catalog", "sql-backup", "sql-restore"]),
+    ("sql-housekeeping", &["kv-types", "txn", "sql-jobs", "sql-extensions", "sql-catalog", "sql-bind", "sql-schedule"]),
     (
         "sql-session",
         &[

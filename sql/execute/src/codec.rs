@@ -12,8 +12,10 @@
 //!
 //! The keys of a [REGIONAL BY ROW](crate::regional) table begin with the region, those of inverted indexes too.
 
+pub(crate) mod placement;
+
 use bytes::Bytes;
-use sql_catalog::{Hierarchy, IndexColumn, IndexDescriptor, Table};
+use sql_catalog::{Hierarchy, IndexColumn, IndexDescriptor, IndexKind, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, Term, encode_key, ordered_term};
@@ -215,9 +217,22 @@ fn unchecked_entries(
 ) -> Result<impl Iterator<Item = Entry> + use<>, SqlError> {
     let (only, several) = match index.index_id == table.primary.index_id {
         true => (Some(row_entry(table, row, form)?), Vec::new()),
-        false => crate::index_kind::initial_entries(table, index, row)?,
+        false => initial_entries(table, index, row)?,
     };
     Ok(only.into_iter().chain(several))
+}
+
+/// The entries of a row in a secondary index that has just been built, in key order. Only a single one is not allocated.
+fn initial_entries(
+    table: &Table,
+    index: &IndexDescriptor,
+    row: &[Datum],
+) -> Result<(Option<Entry>, Vec<Entry>), SqlError> {
+    Ok(match index.kind() {
+        IndexKind::Ordered => (index_entry(table, index, row)?, Vec::new()),
+        IndexKind::Inverted => (None, guarded(|| inverted_entries(table, index, row))?),
+        IndexKind::Vector => (None, placement::initial_entries(table, index, row)?),
+    })
 }
 
 /// A row's entry in the primary index. Fails as [`index_entries`].

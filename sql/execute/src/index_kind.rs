@@ -1,8 +1,8 @@
-//! What the executor does for each [kind](IndexKind) of index: the one place that tells them apart.
+//! What the executor does for each [kind](IndexKind) of index, apart from encoding its initial entries.
 //!
 //! | | Ordered and inverted | Vector |
 //! |---|---|---|
-//! | Build | [`initial_entries`] | the same, then [`finish_build`] or [`note_load`] |
+//! | Build | the initial entries | the same, then [`finish_build`] or upkeep |
 //! | Write | the difference of the old and new row's initial entries | [`MovableEntries`] |
 //! | Check | the initial entries | those that the locators lead to |
 //!
@@ -12,27 +12,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_catalog::{IndexDescriptor, IndexKind, Table};
-use sql_context::interrupt::guarded;
 use sql_error::SqlError;
 use sql_types::Datum;
 use txn::KeyValue;
 
 use crate::Running;
-use crate::codec::{Entry, index_entries, index_entry, inverted_entries, row_key_of_entry};
-use crate::vector::{self, IndexedRow};
-
-/// The entries of a row in a secondary index that has just been built, in key order. Only a single one is not allocated.
-pub(crate) fn initial_entries(
-    table: &Table,
-    index: &IndexDescriptor,
-    row: &[Datum],
-) -> Result<(Option<Entry>, Vec<Entry>), SqlError> {
-    Ok(match index.kind() {
-        IndexKind::Ordered => (index_entry(table, index, row)?, Vec::new()),
-        IndexKind::Inverted => (None, guarded(|| inverted_entries(table, index, row))?),
-        IndexKind::Vector => (None, vector::initial_entries(table, index, row)?),
-    })
-}
+use crate::codec::placement::IndexedRow;
+use crate::codec::{Entry, index_entries, row_key_of_entry};
+use crate::vector;
 
 /// Makes an index that has its initial entries fit for queries. REQUIRES: all writers maintain it.
 ///
@@ -42,14 +29,6 @@ pub async fn finish_build(running: &Running, table: &Arc<Table>, index: &IndexDe
     match index.kind() {
         IndexKind::Ordered | IndexKind::Inverted => Ok(()),
         IndexKind::Vector => vector::organize(&running.resources, running.functions(), table, index).await,
-    }
-}
-
-/// Has that done in the background, after the transaction that loads the index.
-pub(crate) fn note_load(running: &Running, table_id: u32, index: &IndexDescriptor) {
-    if index.kind() == IndexKind::Vector {
-        let prefix = sql_catalog::IndexKeys::of(table_id, index).prefix();
-        running.resources.vector_upkeep.note_load(&running.transaction, prefix.into());
     }
 }
 

@@ -39,7 +39,7 @@ pub struct Duplicate(pub Bytes);
 impl IndexLoad {
     /// For one of so many indexes that are loaded together, whose keys so far end with `greatest`.
     pub fn new(running: &Running, table_id: u32, index: &IndexDescriptor, among: usize, greatest: &[u8]) -> Self {
-        crate::index_kind::note_load(running, table_id, index);
+        running.resources.vector_upkeep.note_load(&running.transaction, table_id, index);
         let sort = running.external_sort(SORT_BYTES / among);
         let unrecorded = Some((table_id, index.index_id));
         IndexLoad { is_unique: index.has_unique_keys(), unrecorded, sort, greatest: greatest.to_vec() }

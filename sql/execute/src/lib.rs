@@ -34,6 +34,7 @@ pub mod outbox;
 pub mod postponed;
 pub mod profile;
 mod referrers;
+mod region_key;
 pub mod regional;
 pub mod report;
 pub mod routines;
@@ -47,6 +48,7 @@ mod temp_file;
 mod transaction_id;
 mod vanished;
 pub mod vector;
+mod vector_state;
 
 pub use actor::Actor;
 pub use changed_rows::{ChangedRows, RowWatches};

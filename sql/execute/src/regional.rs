@@ -13,7 +13,8 @@
 mod duplicates;
 mod keys;
 
+pub(crate) use crate::region_key::{region_of, split_stored};
 pub(crate) use duplicates::Duplicates;
 pub use duplicates::first_duplicate;
 pub use keys::rivals_of;
-pub(crate) use keys::{home, is_unique_over_regions, region_of, split_stored};
+pub(crate) use keys::{home, is_unique_over_regions};

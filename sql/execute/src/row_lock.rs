@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kv_types::version::Feature;
-use sql_catalog::{Catalog, Table};
+use sql_catalog::{Catalog, IndexDescriptor, Table};
 use sql_error::SqlError;
 use sql_types::{Datum, compare};
 use txn::{GetOptions, KeyValue, ReadKind, RowKeys, Timestamp};
@@ -27,6 +27,11 @@ pub(crate) fn key_positions(table: &Table) -> Vec<usize> {
 /// Whether two versions of a row differ in any of these positions.
 pub(crate) fn differ_in(positions: &[usize], old: &[Datum], new: &[Datum]) -> bool {
     positions.iter().any(|at| !are_identical(&old[*at], &new[*at]))
+}
+
+/// Whether an update changes a column of an index.
+pub(crate) fn changes_index(table: &Table, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
+    index.column_ids().any(|id| table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
 }
 
 /// Stricter than equality: a referenced key that changes from 7.5 to 7.50 has changed.

@@ -30,7 +30,7 @@ use crate::profile::Profile;
 use crate::routines::{Invocation, Routines, check_fields};
 use crate::spill::{SpillSpace, TempFileOptions};
 use crate::step_rows::{StepRows, TransitionRows};
-use crate::vector;
+use crate::vector_state::{cache, queue};
 
 /// A node has so many workers at most, and one for so many bytes that statements may hold: a worker's pages are not counted there.
 const WORKERS_MAX: usize = 32;
@@ -64,9 +64,9 @@ pub struct Resources {
     pub(crate) child_searches: sql_plan::foreign_key::ChildSearches,
     pub(crate) engine: Engine,
     pub(crate) columns: ColumnCache,
-    pub(crate) vectors: vector::Cache,
+    pub(crate) vectors: cache::Cache,
     /// The upkeep that vector indexes need.
-    pub vector_upkeep: Arc<vector::Queue>,
+    pub vector_upkeep: Arc<queue::Queue>,
     pub(crate) system_rows: sql_pg_catalog::RowCache,
     /// A permit for each worker of a parallel scan, join or aggregate.
     pub(crate) workers: Arc<Semaphore>,
@@ -106,7 +106,7 @@ impl Resources {
             engine,
             system_rows: sql_pg_catalog::RowCache::default(),
             columns: ColumnCache::new(column_cache, temp_files.is_encrypted, tasks.clone()),
-            vectors: vector::Cache::new(node_memory_bytes / VECTOR_CACHE_DIVISOR),
+            vectors: cache::Cache::new(node_memory_bytes / VECTOR_CACHE_DIVISOR),
             vector_upkeep: Arc::default(),
             tasks,
             workers: Arc::new(Semaphore::new(WORKERS_MAX.min(memory_bytes / BYTES_A_WORKER))),

@@ -18,25 +18,22 @@
 //!
 //! Sources: Xu and others, "SPFresh" (2023); CockroachDB's C-SPANN.
 
-mod cache;
 mod check;
-mod column;
 #[cfg(test)]
 mod formats;
-mod keys;
 mod leaf;
+mod reader;
 mod records;
 mod search;
 mod tree;
 mod upkeep;
 mod write;
 
-pub(crate) use cache::Cache;
-pub(crate) use check::Resolver;
-pub(crate) use keys::row_key_of;
+pub use crate::vector_state::{queue::Queue, task::Task};
+pub(crate) use check::{Resolver, row_key_of};
 pub(crate) use search::Search;
-pub use upkeep::{Queue, Task, organize, perform};
-pub(crate) use write::{IndexedRow, add, initial_entries, remove};
+pub use upkeep::{organize, perform};
+pub(crate) use write::{add, remove};
 
 use sql_error::{SqlError, code};
 

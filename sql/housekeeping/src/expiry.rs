@@ -8,7 +8,7 @@ use async_methods::async_methods;
 use serde::{Deserialize, Serialize};
 use sql_catalog::{Catalog, RowTtl, Table};
 use sql_context::SessionView;
-use sql_error::SqlError;
+use sql_error::{SqlError, code};
 use sql_jobs::{Job, JobKind, NewJob};
 use sql_schedule::{Entry, Timetable};
 
@@ -90,7 +90,13 @@ impl JobKind for Expiry {
         let catalog = self.0.catalog()?;
         let Some(database) = catalog.database_of(table) else { return Ok(()) };
 
-        let describe = |catalog: &Catalog, _: &SessionView| Ok(step(catalog, table, job.owner()));
+        let describe = |catalog: &Catalog, _: &SessionView| {
+            let step = step(catalog, table, job.owner());
+            if step.is_some() && catalog.table(table).is_some_and(|table| !table.has_primary_key) {
+                return Err(SqlError::new(code::OBJECT_NOT_IN_PREREQUISITE_STATE, "row TTL needs a primary key"));
+            }
+            Ok(step)
+        };
         Walk::open(job, &self.0, (database, job.owner()), settings(&SETTINGS), &describe).await?.run().await
     }
 

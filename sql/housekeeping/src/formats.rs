@@ -27,9 +27,9 @@ fn housekeeping() {
         batch_rows: 3,
         settings: vec![("n".into(), "v".into())],
     };
-    golden.json("Payload of batched DML", statement);
-    golden.json("Payload of row TTL", expiry::Payload { table: 1 });
+    golden.json("Payload, batched DML", statement);
+    golden.json("Payload, row TTL", expiry::Payload { table: 1 });
 
     let run = cron::Payload { extension: 1, jobid: 2, command: "c".into(), database: "d".into(), username: "u".into() };
-    golden.json("Payload of a cron run", run);
+    golden.json("Payload, a cron run", run);
 }

@@ -18,6 +18,7 @@
 #[cfg(test)]
 mod formats;
 pub mod mutation;
+mod poll;
 mod recurrence;
 mod schedule;
 mod scheduler;

@@ -13,13 +13,10 @@ use sql_error::SqlError;
 use sql_error::stack::contained_async;
 use txn::TxnOptions;
 
+use crate::poll::{POLL_MAX, POLL_MIN, is_in_charge};
 use crate::schedule::Schedule;
 use crate::timetable::{self, Timetable};
 use crate::{step, store};
-
-/// The time between polls while a schedule is due or running, and while none is.
-pub(crate) const POLL_MIN: Duration = Duration::from_secs(1);
-pub(crate) const POLL_MAX: Duration = Duration::from_secs(10);
 
 /// A node's scheduler.
 pub struct Scheduler {
@@ -125,11 +122,6 @@ impl Scheduler {
             scheduler.state.lock().stepping.remove(&schedule.id);
         });
     }
-}
-
-/// Whether this is the live node with the lowest ID.
-pub(crate) fn is_in_charge(node: &Node) -> bool {
-    !node.cluster.peers().iter().any(|peer| peer.is_live && peer.node_id < node.database.gateway())
 }
 
 async fn run(scheduler: Weak<Scheduler>) {

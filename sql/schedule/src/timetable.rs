@@ -21,8 +21,8 @@ use sql_error::{SqlError, code};
 use sql_jobs::{JobId, JobRecord, NewJob};
 use txn::{LockStrength, Transaction};
 
+use crate::poll::{POLL_MAX, POLL_MIN, is_in_charge};
 use crate::recurrence::SECOND_NS;
-use crate::scheduler::{POLL_MAX, POLL_MIN, is_in_charge};
 use crate::store;
 
 const TIMETABLES: Feature = Feature::v6("recurring jobs");

@@ -13,10 +13,10 @@ use sql_types::Datum;
 use super::exclusion::{note_new_entry, unique_violation};
 use super::pending::Pending;
 use super::rules::Rules;
-use super::writer::changes_index;
 use crate::Running;
 use crate::codec::{check_indexable, decode_row, index_entries, moved_key, row_key, row_value};
 use crate::index_kind::MovableEntries;
+use crate::row_lock::changes_index;
 
 /// A row before and after a write; `None` where it does not exist.
 pub(super) type Write<'r> = (Option<&'r [Datum]>, Option<&'r [Datum]>);

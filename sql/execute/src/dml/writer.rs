@@ -13,7 +13,7 @@ use sql_stats::Counter;
 use sql_types::Datum;
 
 use self::entries::{Claim, first_repeated, writes_of};
-pub(super) use self::entries::{Deletion, Entries, Replacement, changes_index};
+pub(super) use self::entries::{Deletion, Entries, Replacement};
 use super::bulk_load::BulkLoad;
 use super::capture::{Change, record};
 use super::exclusion::{note_new_entry, unique_violation};
@@ -28,6 +28,7 @@ use crate::codec::{index_entries, row_key};
 use crate::cursor_position::Departure;
 use crate::index_kind::MovableEntries;
 use crate::large_values::{Reference, value_key};
+use crate::row_lock::changes_index;
 
 /// References that are looked up before the end of their statement.
 const REFERENCES_A_LOOKUP: usize = 1024;

@@ -5,10 +5,11 @@ use sql_catalog::{IndexDescriptor, Table};
 use sql_error::SqlError;
 use txn::{KeyValue, ReadKind};
 
-use super::keys::{is_unique_over_regions, scan_all, split_stored};
+use super::keys::{is_unique_over_regions, scan_all};
 use crate::Running;
 use crate::index_scan::IndexScan;
 use crate::mutation::{self, Mutant};
+use crate::region_key::split_stored;
 
 /// The size of all regions' pages together.
 const PAGE_BYTES: usize = 2 << 20;

@@ -7,6 +7,7 @@ use txn::{ReadKind, Rival, ScanRequest};
 use crate::Running;
 use crate::codec::{is_possible, possible_span};
 use crate::index_scan::IndexScan;
+use crate::region_key::split_stored;
 
 /// The gateway's region, if the table has it.
 pub(crate) fn home(running: &Running, table: &Table) -> Option<usize> {
@@ -19,24 +20,6 @@ pub(crate) fn is_unique_over_regions(table: &Table, index: &IndexDescriptor) -> 
     let is_unique =
         if index.index_id == table.primary.index_id { table.has_primary_key } else { index.has_unique_keys() };
     is_unique && index.implicit_columns > 0
-}
-
-/// The region of a key without a bucket, and the columns after it.
-pub(crate) fn region_of<'k>(table: &Table, key: &'k [u8]) -> Option<(usize, &'k [u8])> {
-    take_region(table, kv_types::keys::decode_index_prefix(key)?.2)
-}
-
-/// Like [`region_of`], for a key as it is stored.
-pub(crate) fn split_stored<'k>(table: &Table, index: &IndexDescriptor, key: &'k [u8]) -> Option<(usize, &'k [u8])> {
-    let (_, _, mut columns) = kv_types::keys::decode_index_prefix(key)?;
-    if index.bucket_count.is_some() {
-        kv_types::encoding::take_u64(&mut columns).ok()?;
-    }
-    take_region(table, columns)
-}
-
-fn take_region<'k>(table: &Table, columns: &'k [u8]) -> Option<(usize, &'k [u8])> {
-    table.regions.iter().enumerate().find_map(|(at, region)| Some((at, columns.strip_prefix(&region.key[..])?)))
 }
 
 /// The keys in other regions that a stored unique key excludes. There are none unless the table is REGIONAL BY ROW.

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sql_catalog::Table;
+use bytes::Bytes;
+use sql_catalog::{IndexDescriptor, Table};
 use sql_vector::{Metric, Space, code};
 use txn::LockStrength;
 
 use super::Result;
-use super::column::point_of;
-use super::keys::{NodeId, TreeKeys};
 use super::tree::{Target, Tree};
-use super::write::{IndexedRow, Placement};
 use crate::Running;
-use crate::codec::Entry;
+use crate::codec::placement::{IndexedRow, Placement};
+use crate::codec::{Entry, row_key_of_entry};
+use crate::vector_state::column::point_of;
+use crate::vector_state::keys::{NodeId, TreeKeys};
 
 /// The trees whose leaves are remembered.
 const TREES_MAX: usize = 64;
@@ -86,5 +87,15 @@ impl<'a> Resolver<'a> {
             self.trees.insert(placement.tree.clone(), Leaves { tree, space, centroids });
         }
         Ok(&self.trees[&placement.tree])
+    }
+}
+
+/// The key of the row that an entry or a locator belongs to; `None` for the tree's other keys.
+pub(crate) fn row_key_of(table: &Table, index: &IndexDescriptor, key: &Bytes) -> Option<Bytes> {
+    let tree = TreeKeys::of_key(table, index, key)?;
+    match key[tree.0.len()..].split_first()? {
+        (b'e', _) => Some(row_key_of_entry(table, &tree.primary_key(key))),
+        (b'l', primary_key) => Some(row_key_of_entry(table, primary_key)),
+        _ => None,
     }
 }

@@ -2,8 +2,8 @@
 
 use golden::fields;
 
-use super::keys::{NodeId, TreeKeys};
 use super::records::{ChildRecord, Head, NodeRecord, encode_centroid, encode_epoch};
+use crate::vector_state::keys::{NodeId, TreeKeys};
 
 #[test]
 fn keys_and_values() {

@@ -21,9 +21,10 @@ use txn::{GetOptions, KeyValue, ScanRequest};
 use self::candidates::Candidates;
 use self::effort::Effort;
 use super::Result;
-use super::column::{VectorColumn, VectorReader};
-use super::keys::{NodeId, TreeKeys};
+use super::reader::VectorReader;
 use crate::Running;
+use crate::vector_state::column::VectorColumn;
+use crate::vector_state::keys::{NodeId, TreeKeys};
 
 /// The most rows that are fetched for one page, after the first.
 const PAGE_ROWS_MAX: usize = 512;

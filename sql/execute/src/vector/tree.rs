@@ -11,11 +11,12 @@ use sql_error::{RetryScope, SqlError, code};
 use sql_vector::Metric;
 use txn::{GetOptions, Isolation, LockStrength, ReadKind, Timestamp, Transaction};
 
-use super::cache::{Cache, Item};
-use super::keys::{NodeId, TreeKeys};
 use super::records::{Head, NodeRecord, decode, decode_centroid, decode_epoch};
 use super::{Result, corrupt};
 use crate::mutation::{self, Mutant};
+use crate::vector_state::cache::{Cache, Item};
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::nodes::{Child, Node};
 
 /// An inner node with more children is split.
 const CHILDREN_MAX: usize = 256;
@@ -34,21 +35,6 @@ pub(super) const UNVERIFIED: GetOptions = GetOptions {
 
 pub(super) fn children_max() -> usize {
     Shortcut::VectorSplits.select(CHILDREN_MAX, CHILDREN_MAX, 4)
-}
-
-/// A [`NodeRecord`] with the centroids of its children.
-pub(super) struct Node {
-    pub stamp: u64,
-    pub level: u32,
-    pub children: Vec<Child>,
-}
-
-#[derive(Clone)]
-pub(super) struct Child {
-    pub id: NodeId,
-    pub stamp: u64,
-    pub is_draining: bool,
-    pub centroid: Arc<[f32]>,
 }
 
 /// What to look for among the leaves.

@@ -11,7 +11,6 @@
 
 mod edit;
 mod mover;
-mod queue;
 mod retire;
 mod split;
 
@@ -20,57 +19,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kv_types::keys::{decode_index_prefix, prefix_end};
+use kv_types::keys::prefix_end;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_error::{RetryScope, code};
 use sql_functions::FunctionContext;
 use txn::{ReadKind, ScanRequest, Transaction, TxnOptions};
 
-pub use self::queue::Queue;
-use super::column::{VectorColumn, VectorReader};
-use super::keys::{NodeId, TreeKeys};
+use super::reader::VectorReader;
 use super::{Result, corrupt};
 use crate::Resources;
+use crate::vector_state::column::VectorColumn;
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::task::{GRACE, Step, Task};
 
-/// An epoch stays open this long after the next has begun, for transactions that have a snapshot but have not written yet.
-const GRACE: Duration = Duration::from_secs(5);
-
-/// The same before an index is published. Its first searches would otherwise scan the emptied initial leaf.
+/// The grace before an index is published. Its first searches would otherwise scan the emptied initial leaf.
 const BUILD_GRACE: Duration = Duration::from_millis(500);
 const BUILD_RETIREMENTS: usize = 4;
 
 /// Upkeep gives way to clients: it waits only briefly for their locks, and tries only a few times.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 8;
-
-/// A piece of upkeep.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Task {
-    step: Step,
-    /// The prefix of a tree, or of the index for a survey.
-    prefix: Bytes,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Step {
-    /// Finds the trees of a new index.
-    Survey,
-    /// Splits a leaf if it is large. Only deletions ask to merge a small one, so that splits and merges cannot alternate.
-    Check { leaf: NodeId, may_merge: bool },
-    /// Removes the draining leaves that no writer can use any more.
-    Retire,
-}
-
-impl Task {
-    /// The OID of its table.
-    pub fn table_id(&self) -> u32 {
-        decode_index_prefix(&self.prefix).map_or(0, |(table, ..)| table as u32)
-    }
-
-    fn on(tree: &TreeKeys, step: Step) -> Task {
-        Task { step, prefix: tree.0.clone() }
-    }
-}
 
 /// Runs a task from the node's queue, unless its index is gone, and queues what follows from it. The context is of the
 /// table's database.

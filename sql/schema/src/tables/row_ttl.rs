@@ -29,13 +29,15 @@ pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlErr
     if table.view.is_some() || ddl.catalog().is_temporary(table.schema_id) {
         return Err(SqlError::unsupported("row TTL on a materialized view or a temporary table"));
     }
-    if !table.has_primary_key {
-        return Err(SqlError::unsupported("row TTL on a table without a primary key"));
+    // A dump adds the key after the table.
+    let old = ddl.table_by_id(table.id);
+    if !table.has_primary_key && old.as_ref().is_none_or(|old| old.has_primary_key || old.row_ttl().is_none()) {
+        let message = format!("rows of table \"{}\" do not expire until it has a primary key", table.name);
+        ddl.activity.warn(SqlError::new(code::WARNING, message));
     }
     sql_extensions::pg_cron::check_schedule(ttl.cron)?;
 
     let Err(error) = check_expression(ddl, table, ttl.expression) else { return Ok(()) };
-    let old = ddl.table_by_id(table.id);
     if old.is_some_and(|old| old.row_ttl().is_some_and(|old| old.expression == ttl.expression)) {
         let message = format!("the ttl_expiration_expression of table \"{}\" would become invalid", table.name);
         return Err(SqlError::new(code::DEPENDENT_OBJECTS_STILL_EXIST, message)

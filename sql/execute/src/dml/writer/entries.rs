@@ -15,7 +15,7 @@ use crate::dml::capture::Change;
 use crate::dml::rules::Rules;
 use crate::index_kind::MovableEntries;
 use crate::large_values::{Reference, ValueWrites, check_row_size, split, split_new, value_key};
-use crate::row_lock::are_identical;
+use crate::row_lock::{are_identical, changes_index};
 
 /// A row that is replaced.
 pub(in crate::dml) struct Replacement {
@@ -261,10 +261,6 @@ fn add_rivals(rules: &Rules, claims: &mut [Claim<'_>], given_up: &[Bytes]) -> Re
         }
     }
     Ok(())
-}
-
-pub(in crate::dml) fn changes_index(table: &Table, index: &IndexDescriptor, old: &[Datum], new: &[Datum]) -> bool {
-    index.column_ids().any(|id| table.position_of_id(id).is_none_or(|at| !are_identical(&old[at], &new[at])))
 }
 
 pub(super) fn writes_of(claims: &[Claim<'_>]) -> Vec<(Bytes, Bytes)> {

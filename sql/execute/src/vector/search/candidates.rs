@@ -15,11 +15,11 @@ use sql_vector::code::{self, Estimator};
 use super::Source;
 use super::effort::Effort;
 use crate::mutation::{self, Mutant};
-use crate::vector::column::point_of;
-use crate::vector::keys::{NodeId, TreeKeys};
-use crate::vector::leaf::{Leaf, LeafSizes};
 use crate::vector::tree::{Target, Tree};
 use crate::vector::{Result, corrupt};
+use crate::vector_state::column::point_of;
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::nodes::{Leaf, LeafSizes};
 
 /// The leaves that are read concurrently, and the rows of an initial leaf that are fetched for one step.
 const LEAVES_AT_ONCE: usize = 128;

@@ -7,11 +7,12 @@ use sql_vector::{Metric, kmeans};
 use txn::{LockStrength, Transaction};
 
 use super::random_of;
-use crate::vector::cache::Cache;
-use crate::vector::keys::{NodeId, TreeKeys};
 use crate::vector::records::{ChildRecord, Head, NodeRecord, decode_centroid, encode, encode_centroid, encode_epoch};
-use crate::vector::tree::{Child, Node, Tree, children_max};
+use crate::vector::tree::{Tree, children_max};
 use crate::vector::{Result, corrupt};
+use crate::vector_state::cache::Cache;
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::nodes::{Child, Node};
 
 /// One edit, in one transaction.
 pub(super) struct Editor<'a> {

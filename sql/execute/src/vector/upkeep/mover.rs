@@ -9,11 +9,11 @@ use sql_vector::code;
 use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 
 use super::{Organizer, Step, Task};
-use crate::vector::column::point_of;
-use crate::vector::keys::{NodeId, TreeKeys};
-use crate::vector::leaf::LeafSizes;
 use crate::vector::tree::{Tree, UNVERIFIED};
 use crate::vector::{Result, corrupt};
+use crate::vector_state::column::point_of;
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::nodes::LeafSizes;
 
 /// The entries that one transaction moves, unless their points would take more than these bytes.
 const BATCH_ENTRIES: usize = 512;

@@ -13,10 +13,10 @@ use txn::{LockStrength, ReadKind, ScanRequest, Transaction};
 use super::edit::Editor;
 use super::mover::Mover;
 use super::{Organizer, Step, Task};
-use crate::vector::keys::{NodeId, TreeKeys};
 use crate::vector::records::{decode_epoch, encode_epoch};
 use crate::vector::tree::Tree;
 use crate::vector::{Result, corrupt};
+use crate::vector_state::keys::{NodeId, TreeKeys};
 
 /// Takes the steps that are possible now. The returned tasks include itself if leaves are left.
 pub(super) async fn run(organizer: &Organizer<'_>, keys: &TreeKeys) -> Result<Vec<Task>> {

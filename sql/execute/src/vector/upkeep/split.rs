@@ -11,10 +11,11 @@ use super::edit::Editor;
 use super::mover::Mover;
 use super::{Organizer, Step, Task, random_of};
 use crate::vector::Result;
-use crate::vector::column::point_of;
-use crate::vector::keys::{NodeId, TreeKeys};
-use crate::vector::leaf::{Leaf, LeafSizes};
-use crate::vector::tree::{Child, Target, Tree, UNVERIFIED};
+use crate::vector::tree::{Target, Tree, UNVERIFIED};
+use crate::vector_state::column::point_of;
+use crate::vector_state::keys::{NodeId, TreeKeys};
+use crate::vector_state::nodes::Child;
+use crate::vector_state::nodes::{Leaf, LeafSizes};
 
 /// The points that train each new centroid, and the memory of all. A leaf that needs more is split in several rounds.
 const SAMPLES_PER_LEAF: usize = 32;

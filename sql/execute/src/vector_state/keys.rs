@@ -18,12 +18,11 @@ use kv_types::keys::{decode_index_prefix, prefix_end};
 use sql_catalog::{IndexDescriptor, Table};
 use txn::ScanRequest;
 
-use crate::codec::row_key_of_entry;
-use crate::regional::region_of;
+use crate::region_key::region_of;
 
 /// Identifies a leaf or an inner node. Apart from the reserved ones, IDs are random, which spreads leaves over ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct NodeId(pub u64);
+pub(crate) struct NodeId(pub u64);
 
 impl NodeId {
     /// The leaf of all vectors until the tree has a head. Builds write only reserved leaves.
@@ -52,10 +51,10 @@ impl NodeId {
 
 /// The prefix of one tree's keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TreeKeys(pub Bytes);
+pub(crate) struct TreeKeys(pub Bytes);
 
 impl TreeKeys {
-    /// The tree for a [`key_prefix`](crate::codec::key_prefix) with all columns but the last.
+    /// The tree for a key prefix with all columns but the last.
     pub fn new(table: &Table, index: &IndexDescriptor, key_prefix: &[u8]) -> TreeKeys {
         let (base, columns) = key_prefix.split_at(base_length(table, index, key_prefix));
         let mut prefix = base.to_vec();
@@ -116,16 +115,6 @@ impl TreeKeys {
 
     fn key(&self, tag: u8, first: &[u8], second: &[u8]) -> Bytes {
         [&self.0[..], &[tag], first, second].concat().into()
-    }
-}
-
-/// The key of the row that an entry or a locator belongs to; `None` for the tree's other keys.
-pub(crate) fn row_key_of(table: &Table, index: &IndexDescriptor, key: &Bytes) -> Option<Bytes> {
-    let tree = TreeKeys::of_key(table, index, key)?;
-    match key[tree.0.len()..].split_first()? {
-        (b'e', _) => Some(row_key_of_entry(table, &tree.primary_key(key))),
-        (b'l', primary_key) => Some(row_key_of_entry(table, primary_key)),
-        _ => None,
     }
 }
 

@@ -10,8 +10,7 @@ use quick_cache::sync::DefaultLifecycle;
 use shortcuts::Shortcut;
 use txn::Validator;
 
-use super::leaf::Leaf;
-use super::tree::Node;
+use super::nodes::{Leaf, Node};
 
 /// A typical size of an item.
 const ITEM_BYTES: usize = 8 << 10;
@@ -20,7 +19,7 @@ const ITEM_BYTES: usize = 8 << 10;
 pub(crate) struct Cache(quick_cache::sync::Cache<Bytes, Item, BySize, FixedState>);
 
 #[derive(Clone)]
-pub(super) enum Item {
+pub(crate) enum Item {
     Node(Arc<Node>),
     Centroid(Arc<[f32]>),
     Leaf(Arc<Leaf>, Validator),
@@ -49,11 +48,11 @@ impl Cache {
         Cache(quick_cache::sync::Cache::with(items, capacity_bytes as u64, BySize, hasher, DefaultLifecycle::default()))
     }
 
-    pub(super) fn get(&self, key: &Bytes) -> Option<Item> {
+    pub(crate) fn get(&self, key: &Bytes) -> Option<Item> {
         self.0.get(key).filter(|_| Shortcut::VectorCache.is_taken())
     }
 
-    pub(super) fn insert(&self, key: Bytes, item: Item) {
+    pub(crate) fn insert(&self, key: Bytes, item: Item) {
         self.0.insert(key, item);
     }
 }

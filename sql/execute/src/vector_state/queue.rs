@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
+use sql_catalog::{IndexDescriptor, IndexKeys, IndexKind};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use txn::Transaction;
 
-use super::{GRACE, Step, Task};
-use crate::vector::keys::{NodeId, TreeKeys};
-use crate::vector::leaf::LeafSizes;
+use super::keys::{NodeId, TreeKeys};
+use super::nodes::LeafSizes;
+use super::task::{GRACE, Step, Task};
 
 /// Further tasks and counts are dropped.
 const TASKS_MAX: usize = 65_536;
@@ -64,19 +64,16 @@ impl Queue {
         }
     }
 
-    /// Asks to organize an index that a transaction is loading.
-    pub(crate) fn note_load(&self, transaction: &Arc<Transaction>, index_prefix: Bytes) {
-        self.push(Task { step: Step::Survey, prefix: index_prefix }, Duration::ZERO, Some(transaction));
+    /// Asks to organize an index that a transaction is loading, if it is a vector index.
+    pub(crate) fn note_load(&self, transaction: &Arc<Transaction>, table_id: u32, index: &IndexDescriptor) {
+        if index.kind() == IndexKind::Vector {
+            let prefix = IndexKeys::of(table_id, index).prefix().into();
+            self.push(Task { step: Step::Survey, prefix }, Duration::ZERO, Some(transaction));
+        }
     }
 
     /// Counts a new or deleted entry, and asks to check its leaf after enough of them.
-    pub(in crate::vector) fn note_change(
-        &self,
-        writer: &Arc<Transaction>,
-        tree: &TreeKeys,
-        leaf: NodeId,
-        is_deletion: bool,
-    ) {
+    pub(crate) fn note_change(&self, writer: &Arc<Transaction>, tree: &TreeKeys, leaf: NodeId, is_deletion: bool) {
         if matches!(leaf, NodeId::ZEROS | NodeId::NULLS) {
             return;
         }
@@ -96,23 +93,17 @@ impl Queue {
     }
 
     /// For a leaf that a search has found to be too large, or empty.
-    pub(in crate::vector) fn note_size(
-        &self,
-        reader: &Arc<Transaction>,
-        tree: &TreeKeys,
-        leaf: NodeId,
-        is_empty: bool,
-    ) {
+    pub(crate) fn note_size(&self, reader: &Arc<Transaction>, tree: &TreeKeys, leaf: NodeId, is_empty: bool) {
         self.push(Task::on(tree, Step::Check { leaf, may_merge: is_empty }), Duration::ZERO, Some(reader));
     }
 
     /// The node that has split the leaf normally retires it first.
-    pub(in crate::vector) fn note_draining(&self, tree: &TreeKeys) {
+    pub(crate) fn note_draining(&self, tree: &TreeKeys) {
         self.push(Task::on(tree, Step::Retire), 2 * GRACE, None);
     }
 
     #[allow(clippy::disallowed_methods, reason = "measures a delay; virtual under simulation")]
-    pub(super) fn push(&self, task: Task, delay: Duration, writer: Option<&Arc<Transaction>>) {
+    pub(crate) fn push(&self, task: Task, delay: Duration, writer: Option<&Arc<Transaction>>) {
         let not_before = Instant::now() + delay;
         let mut state = self.state.lock();
         if state.tasks.len() >= TASKS_MAX {
