@@ -168,7 +168,8 @@ impl LockTable {
             LockStrength::None => UNREPLICATED_LOCKS_MAX,
             // A load may lock any number of parents. A conflicting request discovers those locks in the engine.
             LockStrength::KeyShare => KEPT_BESIDE_INTENTS,
-            _ => usize::MAX,
+            // These must leave room for the unreplicated locks that the gateway relies on.
+            _ => UNREPLICATED_LOCKS_MAX / 4,
         };
         if inner.count_held(txn.id) < held_max || inner.locks.contains_key(key) {
             let rivals = rivals_in(inner.hold(key, txn, holding, now), txn.id, holding);

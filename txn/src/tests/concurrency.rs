@@ -7,7 +7,8 @@ use async_methods::async_methods;
 use bytes::Bytes;
 use clock::{Hlc, Random, SimulatedTime, Tasks, Timestamp, VolatileCeiling};
 use kv_types::api::{
-    BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, error_detail,
+    BatchRequest, BatchResponse, KvError, ReleaseLocks, RequestKind, RetryReason, Sender, UNREPLICATED_LOCKS_MAX,
+    error_detail,
 };
 
 use crate::{
@@ -461,6 +462,26 @@ fn a_lost_lock_makes_no_deadlock_of_transactions_that_lock_in_one_order() {
             assert!(matches!(&ended, Err(Error::Retry(why)) if why.reason == RetryReason::LockLost), "{ended:?}");
         });
     }
+}
+
+#[test]
+fn replicated_locks_leave_room_for_an_unreplicated_one() {
+    run(async {
+        let database = database(16);
+        let [transaction, rival] = [(); 2].map(|()| database.begin(TxnOptions::default()).expect("the clock answers"));
+        let keys = Vec::from_iter((1..=UNREPLICATED_LOCKS_MAX as u64).map(account));
+        for page in keys.chunks(4_096) {
+            transaction.lock(page, LockStrength::Exclusive, WaitPolicy::Wait).await.expect("locked");
+        }
+
+        transaction.get(account(0), LockStrength::Exclusive).await.expect("locked");
+        transaction.put(account(0), stored(1)).await.expect("buffered");
+        for key in [account(0), account(1), account(UNREPLICATED_LOCKS_MAX as u64)] {
+            let refused = rival.lock(&[key], LockStrength::Share, WaitPolicy::NoWait).await;
+            assert!(matches!(refused, Err(Error::LockTimeout { .. })), "{refused:?}");
+        }
+        transaction.commit().await.expect("no lock was lost");
+    });
 }
 
 #[test]
