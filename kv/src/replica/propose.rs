@@ -229,10 +229,8 @@ impl Replica {
             .filter_map(|(proposal, pending)| is_acknowledged(pending).then_some(*proposal))
             .collect();
 
-        for _ in 0..1_000 {
-            if !acknowledged.iter().any(|proposal| self.is_open(*proposal)) {
-                return;
-            }
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(1);
+        while acknowledged.iter().any(|proposal| self.is_open(*proposal)) && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(PAUSE).await;
         }
     }
