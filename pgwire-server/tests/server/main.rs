@@ -9,6 +9,7 @@ mod changefeeds;
 mod cli;
 mod connections;
 mod console;
+mod copy;
 mod corpus;
 mod debug_zip;
 mod health;

@@ -288,7 +288,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     return Ok(());
                 }
                 Outcome::Command { tag } => tag,
-                Outcome::CopyIn(copy) => Box::pin(self.copy_in(*copy, cancel)).await?,
+                Outcome::CopyIn(copy) => {
+                    let tag = Box::pin(self.copy_in(*copy, cancel)).await?;
+                    // Some drivers take the tag for success, and never look at the answer to Sync.
+                    if (end_of_implicit || self.framed.peek_kind() == Some(b'S'))
+                        && self.session.may_commit_before_sync()
+                    {
+                        self.session.sync().await?;
+                    }
+                    tag
+                }
                 Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, cancel)).await?,
             };
             self.complete(tag);
