@@ -59,12 +59,19 @@ impl Context {
         };
 
         let name = parts.last()?;
-        let mut found = self.extension_members().filter(|(extension, member)| {
+        let named = self.extension_members().filter(|(extension, member)| {
             schemas.contains(&extension.schema_id)
                 && member.name == name.as_str()
                 && args.is_none_or(|args| member.args == args)
         });
-        found.next().filter(|_| found.next().is_none()).map(|(_, member)| member.oid)
+
+        // Overloads for a later type must not make a name ambiguous that an earlier release resolved.
+        let is_later = |oid: &u32| PgType::from_oid(*oid).is_some_and(PgType::needs_version_6);
+        let (later, original): (Vec<_>, Vec<_>) = named.partition(|(_, member)| member.args.iter().any(is_later));
+        match (&original[..], &later[..]) {
+            ([(_, only)], _) | ([], [(_, only)]) => Some(only.oid),
+            _ => None,
+        }
     }
 
     /// The schema of an extension's type.
