@@ -83,8 +83,8 @@ impl Binder<'_> {
             }
             // Bit operators add an epoch to a 32-bit ID.
             Op::Call(_) => value.ty.base == PgType::Int8 && value.args.iter().all(|arg| arg.ty.base == PgType::Int8),
-            // The operand of a CASE is only tested, unless the result has its type, as with NULLIF.
-            Op::Let if value.args[0].ty.base != value.ty.base => {
+            // The operand of a CASE is only tested, but that of NULLIF is also the result.
+            Op::Let if value.args[0].ty.base != value.ty.base || !value.args.last().is_some_and(yields_operand) => {
                 return value.args.last().is_some_and(|result| level(|| self.is_xmin(result)));
             }
             Op::Cast(_) | Op::Constrain(_) | Op::Coalesce | Op::Case | Op::Let | Op::Arithmetic(_) | Op::Row => true,
@@ -135,4 +135,12 @@ fn refused(mut value: Expr) -> Expr {
         return Expr::new(effect, std::mem::take(&mut value.args), ty);
     }
     Expr::new(effect, vec![value], ty)
+}
+
+/// Whether the result of an [`Op::Let`] can be made of one of its operands.
+fn yields_operand(result: &Expr) -> bool {
+    match result.op {
+        Op::Operand(_) => true,
+        _ => result.ty.base != PgType::Bool && result.args.iter().any(|arg| level(|| yields_operand(arg))),
+    }
 }

@@ -43,6 +43,7 @@ fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
             "SELECT max(n) FROM (SELECT 1 AS n UNION SELECT y::text::bigint FROM v) s",
             "SELECT age((SELECT xmin FROM t))",
             "SELECT age(coalesce(xmin, x)) FROM t",
+            "SELECT x FROM t ORDER BY nullif(xmin::text, '3')",
             "SELECT age(b.xmin) FROM t a LEFT JOIN t b ON true",
         ] {
             assert_eq!(run(&mut client, query).await.expect_err(query).code, "0A000", "{query}");
@@ -53,6 +54,7 @@ fn xmin_is_refused_as_a_transaction_id_wherever_it_comes_from() {
             "SELECT DISTINCT ON (xmin::text) x FROM t WHERE xmin::text = ANY (ARRAY['3']) IS NOT NULL",
             "SELECT xmin::text::bigint > 0, length(xmin::text) > 1 FROM t WHERE xmin::text::bigint <> 3",
             "SELECT x FROM t ORDER BY CASE xmin::text WHEN '3' THEN 1 ELSE 2 END",
+            "SELECT max(CASE xmin::text WHEN '3' THEN 'a' ELSE 'b' END) FROM t",
             "SELECT max(xmin::text::bigint) FROM t WHERE x = '4'",
         ] {
             run(&mut client, query).await.expect(query);
