@@ -2,8 +2,10 @@
 //!
 //! Source: PostgreSQL's `predtest.c`, of whose proofs these are the simplest.
 
+use std::cmp::Ordering;
+
 use sql_error::stack::level;
-use sql_types::{Datum, compare_sql};
+use sql_types::{Datum, PgType, compare_sql};
 
 use super::{Comparison, Expr, Op};
 
@@ -19,7 +21,7 @@ impl Expr {
     }
 
     fn follows_from_one(&self, condition: &Expr) -> bool {
-        if self == condition {
+        if self.compares_like(condition) {
             return true;
         }
         match (&condition.op, &self.op, &self.args[..]) {
@@ -30,8 +32,33 @@ impl Expr {
                 _ => condition.is_null_with(&|part| *part == test.args[0]),
             },
             _ => condition.limits().zip(self.limits()).is_some_and(|((subject, given), (wanted_of, wanted))| {
-                subject == wanted_of && given.iter().all(|given| wanted.iter().any(|wanted| implies(given, wanted)))
+                subject.compares_like(wanted_of)
+                    && given.iter().all(|given| wanted.iter().any(|wanted| implies(given, wanted)))
             }),
+        }
+    }
+
+    /// Skips a cast that changes no value.
+    pub fn without_widening(&self) -> &Expr {
+        use PgType::{Int2, Int4, Int8, Text, Varchar};
+        let (Op::Cast(_), [inner]) = (&self.op, &self.args[..]) else { return self };
+        if matches!((inner.ty.base, self.ty.base), (Varchar, Text) | (Int2 | Int4, Int4 | Int8)) { inner } else { self }
+    }
+
+    /// Whether they are equal but for widened operands of comparisons. A dump spells those casts out, and queries do not.
+    fn compares_like(&self, other: &Expr) -> bool {
+        let (one, other) = (self.without_widening(), other.without_widening());
+        let is_like = |(left, right): (&Expr, &Expr)| level(|| left.compares_like(right));
+        let is_text =
+            |value: &Expr| matches!(value.ty.base.element().unwrap_or(value.ty.base), PgType::Text | PgType::Varchar);
+        match &one.op {
+            Op::Compare(_) | Op::In { .. } | Op::Distinct | Op::IsNull | Op::Not => {
+                one.op == other.op && one.args.iter().zip(&other.args).all(is_like)
+            }
+            Op::Const(value) if is_text(one) && is_text(other) => {
+                other.as_const().is_some_and(|own| own == value || compare_sql(own, value).is_some_and(Ordering::is_eq))
+            }
+            _ => one == other,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Translates required orders, and matches them with indexes.
 
-use sql_bind::tree::{ColumnId, Expr, Op, Scan, Traits};
+use sql_bind::tree::{ColumnId, Expr, Scan, Traits};
 use sql_catalog::IndexColumn;
 use sql_types::{Collator, PgType};
 
@@ -50,7 +50,7 @@ pub(super) fn common_prefix(one: &[OrderKey], other: &[OrderKey]) -> usize {
 
 /// The column whose values compare like those of an expression.
 pub(super) fn plain_column(value: &Expr) -> Option<ColumnId> {
-    without_widening(value).as_column()
+    value.without_widening().as_column()
 }
 
 /// The column that is equal in exactly those rows in which an expression is equal.
@@ -70,18 +70,11 @@ pub(super) fn are_alike(left: PgType, right: PgType) -> bool {
         || [left, right].iter().all(|ty| matches!(ty, PgType::Text | PgType::Varchar))
 }
 
-/// Skips a cast that changes no value.
-fn without_widening(value: &Expr) -> &Expr {
-    use PgType::{Int2, Int4, Int8, Text, Varchar};
-    let (Op::Cast(_), [inner]) = (&value.op, &value.args[..]) else { return value };
-    if matches!((inner.ty.base, value.ty.base), (Varchar, Text) | (Int2 | Int4, Int4 | Int8)) { inner } else { value }
-}
-
 /// The collator under which a key sorts by an index column, if it sorts by that column.
 pub(super) fn collator_for(scan: &Scan, part: &IndexColumn, key: &OrderKey) -> Option<Option<Collator>> {
     key.values.iter().find_map(|value| {
         let (value, collator) = value.as_sort_key().map_or((value, None), |(text, collator)| (text, Some(collator)));
-        [value, without_widening(value)].iter().any(|form| scan.is_column(part.column_id, form)).then_some(collator)
+        [value, value.without_widening()].iter().any(|form| scan.is_column(part.column_id, form)).then_some(collator)
     })
 }
 
