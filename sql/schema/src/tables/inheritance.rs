@@ -38,14 +38,19 @@ pub(crate) fn check_descriptor(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result
     if table.is_partitioned() && has_local_check {
         return Err(invalid_table(format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name)));
     }
-    if table.is_partitioned() && table.columns.iter().any(|column| column.not_null.no_inherit) {
-        let message = "not-null constraints on partitioned tables cannot be NO INHERIT";
-        return Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, message));
-    }
+    table.columns.iter().try_for_each(|column| check_not_null(table, column.not_null.no_inherit))?;
     if table.all_indexes().any(|index| !index.partitions.is_empty() || !index.zone.is_empty()) {
         require_own_ranges(table)?;
     }
     Ok(())
+}
+
+/// Refuses a NOT NULL constraint that partitions would not inherit.
+pub(crate) fn check_not_null(table: &TableDescriptor, no_inherit: bool) -> Result<(), SqlError> {
+    if !(no_inherit && table.is_partitioned()) {
+        return Ok(());
+    }
+    Err(SqlError::new(code::FEATURE_NOT_SUPPORTED, "not-null constraints on partitioned tables cannot be NO INHERIT"))
 }
 
 /// Refuses to split or place the indexes of a partitioned table, which are always empty.

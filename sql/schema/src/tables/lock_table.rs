@@ -83,7 +83,7 @@ fn with_descendants(ddl: &Ddl<'_>, table: &Table) -> Vec<u32> {
     visible.map(|member| member.id).collect()
 }
 
-/// Any one of the mode's privileges will do. An owner cannot lose MAINTAIN, so only a grant of that counts.
+/// Any one of the mode's privileges will do. The owner's own MAINTAIN does not count, because it cannot be revoked.
 fn require_lock(roles: &EnabledRoles, table: &Table, mode: LockMode) -> Result<(), SqlError> {
     let any = Privileges::of_letters(match mode {
         LockMode::AccessShare => "r",

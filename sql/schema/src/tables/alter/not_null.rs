@@ -72,6 +72,7 @@ pub(super) async fn add(
     not_valid: bool,
 ) -> Result<Arc<Table>, SqlError> {
     ddl.node.cluster.require(NOT_NULL_CONSTRAINTS)?;
+    crate::tables::inheritance::check_not_null(table, constraint.no_inherit)?;
     let position = find_column(table, &normalize(&constraint.column))?;
     let (old, name) = (&table.columns[position], constraint.name.as_ref().map(normalize));
     if old.hidden {
