@@ -61,10 +61,14 @@ fn the_rotation_keeps_distances_and_spreads_one_component() {
 
 #[test]
 fn the_rotation_and_the_code_never_change() {
-    let space = Space::new(Metric::Cosine, 130, 42);
-    let code = encode(&space.point((0..130).map(|at| at as f32).collect()), &space.point(vec![1.0; 130]));
-    let hex = String::from_iter(code.iter().map(|byte| format!("{byte:02x}")));
-    assert_eq!(hex, "073fbc3deca8903dfeff7f3f8925abe7be3172fba2a95ac112a077943b445d83c729392c");
+    let hex = |dimensions: usize| {
+        let space = Space::new(Metric::Cosine, dimensions, 42);
+        let point = space.point((0..dimensions).map(|at| at as f32).collect());
+        let code = encode(&point, &space.point(vec![1.0; dimensions]));
+        String::from_iter(code.iter().map(|byte| format!("{byte:02x}")))
+    };
+    assert_eq!(hex(130), "073fbc3deca8903dfeff7f3f8925abe7be3172fba2a95ac112a077943b445d83c729392c");
+    assert_eq!(hex(128), "f4f2e93d18514ebdfeff7f3fa18484053d7aa4f6773d1f7b32f6233d");
 }
 
 #[test]

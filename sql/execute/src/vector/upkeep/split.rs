@@ -48,6 +48,8 @@ pub(super) async fn check(
     let samples_max = (SAMPLE_BYTES_MAX / (size_of::<f32>() * space.dimensions())).max(2 * SAMPLES_PER_LEAF);
     let (entries, mut sample) = sample(&transaction, keys, leaf, samples_max).await?;
 
+    // Another node may still be filling the leaves from the initial one.
+    let may_merge = may_merge && head.as_ref().is_some_and(|head| !head.has_initial_leaf);
     let centroids = if Shortcut::VectorSplits.reached_if(entries > sizes.max) {
         let count = (entries + sizes.target / 2) / sizes.target;
         let count = count.min(samples_max / SAMPLES_PER_LEAF).max(2);
