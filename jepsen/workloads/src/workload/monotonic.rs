@@ -86,9 +86,11 @@ impl Clients for Monotonic {
             return Ok(Done::Ok(json!([table, rows.first().and_then(|row| number(row, 0))])));
         }
         let mut transaction = Transaction::begin(client).await?;
+        // A plain maximum is read from the end of the index. Only a whole scan can be distributed.
+        let value = if *table == 0 { "n" } else { "n + 0" };
         let mut highest = 0;
         for other in 0..self.tables {
-            let rows = transaction.run(&format!("SELECT max(n) FROM monotonic{other}")).await?;
+            let rows = transaction.run(&format!("SELECT max({value}) FROM monotonic{other}")).await?;
             highest = highest.max(rows.first().and_then(|row| number(row, 0)).unwrap_or(0));
         }
         transaction.run(&format!("INSERT INTO monotonic{table} VALUES ({})", highest + 1)).await?;
