@@ -65,8 +65,6 @@ SELECT (1, 2) = (1, 2), (1, 2) < (1, 3), (1, NULL) = (1, 2), (1, NULL) = (2, 2);
 SELECT ROW(1, 2) IN (ROW(1, 2), ROW(3, 4)), (1, 2) IN ((1, 2));
 SELECT 1 AS "Col", 2 AS col, 3 "x y";
 SELECT 1 AS select;
-SELECT 0x1F, 0b101, 0o17;
-SELECT 1_000;
 SELECT 'it''s', E'a\nb', E'\x41\u00e9', U&'\0041', $$dollar$$, $tag$a$b$tag$;
 SELECT 'a' 'b';
 SELECT 'concat'

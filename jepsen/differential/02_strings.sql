@@ -34,7 +34,6 @@ SELECT ('x' || generate_series)::text FROM generate_series(1, 3);
 SELECT string_to_table('a,b', ',');
 SELECT 'hello' SIMILAR TO 'h(e|a)llo';
 SELECT regexp_matches('foobar', '(o)(b)');
--- refused: not written yet
 SELECT unistr('\0041');
 SELECT 'abc'::name, 'abc'::"char";
 SELECT 'foo' AS a UNION ALL SELECT 'bar' ORDER BY 1;

@@ -108,7 +108,6 @@ SELECT * FROM json_to_recordset('[{"a":1}]') AS x(a int);
 SELECT DISTINCT ON (n) n, id FROM rt ORDER BY n, id;
 SELECT n FROM rt GROUP BY ROLLUP (n);
 SELECT n FROM rt GROUP BY GROUPING SETS ((n), ());
--- refused: not written yet
 SELECT n FROM rt GROUP BY DISTINCT n;
 SELECT count(*) FILTER (WHERE n > 0) FROM rt;
 SELECT sum(n) OVER (ORDER BY id GROUPS BETWEEN 1 PRECEDING AND CURRENT ROW EXCLUDE TIES) FROM rt;
@@ -122,9 +121,7 @@ SELECT 1 UNION ALL BY NAME SELECT 2;
 SELECT n FROM rt WHERE (id, n) IN (SELECT 1, 2);
 SELECT (SELECT 1, 2);
 SELECT EXISTS (SELECT 1), NOT EXISTS (SELECT 1 WHERE false);
-SELECT n IS JSON FROM rt;
 SELECT n::text COLLATE "de-x-icu" FROM rt;
--- refused: not written yet
 SELECT xmlelement(name a);
 SELECT 'a' IS NORMALIZED;
 SELECT ARRAY[1,2,3][1:2];

@@ -16,8 +16,8 @@ from read_counts import REQUIRED_SHARE, Comparison, Server, Statement, connect
 from statement_recorder import Request, recording
 
 MAY_READ = re.compile(r"(\s|\(|--[^\n]*\n|/\*.*?\*/)*(select|with|update|delete|merge|insert\b.*\bselect)\b", re.IGNORECASE | re.DOTALL)
-# The catalog and transaction IDs differ between the servers.
-READS_SERVER = re.compile(r"\b(from|join)\s+\"?(pg_|information_schema)|\bpg_current_snapshot\b", re.IGNORECASE)
+# The catalog, OIDs, transaction IDs and the version differ between the servers.
+READS_SERVER = re.compile(r"\b(from|join)\s+\"?(pg_|information_schema)|\bpg_current_snapshot\b|::regclass::oid|\bversion\(\)", re.IGNORECASE)
 # Only the number of rows is compared for a statement that may depend on the time, a sequence or an unspecified order.
 MAY_VARY = re.compile(r"\b(limit|fetch|insert|now|random|nextval|distinct on)\b|current_|_timestamp\(|_agg\(", re.IGNORECASE)
 LITERALS = re.compile(r"(('[^']*'|\$?\b\d[\d.]*)(, ?)?)+")
@@ -64,6 +64,9 @@ def fill(postgres: psycopg.Connection, tables: list[str], rows: int) -> None:
         except psycopg.Error as error:
             print(f"{table} stays small: {error.diag.message_primary}")
     postgres.execute("RESET session_replication_role")
+    # Loading the dump refreshes them too.
+    for (view,) in postgres.execute("SELECT oid::regclass::text FROM pg_class WHERE relkind = 'm' AND relispopulated ORDER BY oid"):
+        postgres.execute(f"REFRESH MATERIALIZED VIEW {view}".encode())
     postgres.execute("SELECT setval(seqrelid, least(seqmax, $1)) FROM pg_sequence WHERE seqincrement > 0", [2 * rows])
 
     for table, name, is_foreign_key, definition in constraints:

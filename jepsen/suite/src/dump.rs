@@ -18,6 +18,7 @@ use super::differential::start_postgres;
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "dump").await?;
+    postgres.enable_logical_decoding()?;
     let (ours, theirs, folder) = (cluster.node(1).ports().sql, postgres.port(), &cluster.config().directory);
     let schema = crate::data_path("dump/schema.sql");
     let own = load_and_dump(ours, "dump_own", &schema, folder).await?;

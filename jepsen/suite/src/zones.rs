@@ -56,8 +56,11 @@ async fn operate(cluster: &Cluster, client: &Client) -> Result<String> {
     );
     client.batch_execute(&partitioned).await?;
     until("the partition has its non-voter", async || has_rows("SHOW ZONE VIOLATIONS", 0).await).await?;
-    let far = client.query_one(&ranges_abroad, &[]).await?;
-    let (start, end): (&str, &str) = (far.get("start_key"), far.get("end_key"));
-    ensure!(start.ends_with("/10") && end.ends_with("/30"), "the replica in {abroad} is of {start} to {end}");
+    let far = client.query(&ranges_abroad, &[]).await?;
+    ensure!(far.len() == 2, "{} ranges are in {abroad}, not those of the rows and their large values", far.len());
+    for range in far {
+        let (start, end): (&str, &str) = (range.get("start_key"), range.get("end_key"));
+        ensure!(start.ends_with("/10") && end.ends_with("/30"), "a replica in {abroad} is of {start} to {end}");
+    }
     Ok(format!("five ranges moved in {moved:.1?}, and merged in {merged:.1?}"))
 }

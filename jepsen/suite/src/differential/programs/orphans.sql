@@ -1,5 +1,6 @@
 -- For PostgreSQL, which has no CHECK TABLE: the rows that violate a foreign key. A trigger that skips a cascade, the
--- replica role and NOT VALID all leave some. The foreign keys of programs have one column, `ref`.
+-- replica role and NOT VALID all leave some. Only a key's first column is compared, since programs
+-- have no other but a period.
 CREATE FUNCTION observer.orphans() RETURNS TABLE (relation text, table_name name, is_validated bool, key text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER AS $$
 DECLARE
@@ -8,8 +9,10 @@ BEGIN
     FOR relation, table_name, is_validated, query IN
         SELECT format('%s.%I', relnamespace::regnamespace, relname), relname, convalidated,
             format($q$SELECT format('Key (%%s)=(%%s)', %1$L, c.%1$I) FROM %2$s c
-                WHERE c.%1$I IS NOT NULL AND NOT EXISTS (SELECT FROM %3$s p WHERE p.%4$I = c.%1$I)$q$,
-                child.attname, conrelid::regclass, confrelid::regclass, parent.attname)
+                WHERE num_nulls(%5$s) = 0 AND NOT EXISTS (SELECT FROM %3$s p WHERE p.%4$I = c.%1$I)$q$,
+                child.attname, conrelid::regclass, confrelid::regclass, parent.attname,
+                (SELECT string_agg(format('c.%I', attname), ', ') FROM pg_attribute
+                    WHERE attrelid = conrelid AND attnum = ANY (conkey)))
         FROM pg_constraint
         JOIN pg_class ON pg_class.oid = conrelid
         JOIN pg_attribute child ON child.attrelid = conrelid AND child.attnum = conkey[1]
