@@ -18,6 +18,7 @@ use sql_execute::{Actor, Resources, Running};
 use sql_types::{Datum, PgType};
 
 use crate::cluster::ClusterView;
+use crate::descriptors::lock_level::AllowedUse;
 use crate::host::Host;
 use crate::state::DdlState;
 
@@ -58,8 +59,8 @@ pub struct Ddl<'a> {
     pub(crate) activity: Arc<Activity>,
     /// The mode in which the statement locks the tables that it changes.
     pub(crate) lock_mode: LockMode,
-    /// Those tables may have pending trigger events or running queries.
-    pub(crate) allows_use: bool,
+    /// How the session may be using those tables.
+    pub(crate) allowed_use: AllowedUse,
     /// The strongest mode in which it has locked each.
     pub(crate) locked: BTreeMap<u32, LockMode>,
     /// The OID of the role that builds indexes in place of their table's owner.
@@ -97,7 +98,7 @@ impl<'a> Ddl<'a> {
             node,
             activity,
             lock_mode: LockMode::AccessExclusive,
-            allows_use: false,
+            allowed_use: AllowedUse::None,
             locked: BTreeMap::new(),
             index_builder: None,
             record: EventRecord::default(),

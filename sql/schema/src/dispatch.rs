@@ -57,7 +57,7 @@ pub(crate) async fn execute(
     params: &Arc<[Datum]>,
 ) -> Result<CommandTag, SqlError> {
     ddl.lock_mode = crate::descriptors::lock_level::of_statement(kind);
-    ddl.allows_use = crate::descriptors::lock_level::allows_use(kind);
+    ddl.allowed_use = crate::descriptors::lock_level::allowed_use(kind);
 
     let overlay = Box::pin(Overlay::begin(ddl, kind)).await?;
     let tag = run_statement(ddl, statement, kind, params).await?;

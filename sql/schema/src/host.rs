@@ -87,6 +87,9 @@ pub trait Host: Send + Sync {
     /// The transaction's locks, and the place for its schema changes. REQUIRES: it has begun.
     fn locker(&mut self) -> (Locker<'_>, &mut Option<DdlState>);
 
+    /// Refuses to change a table on which a deferred trigger has yet to fire.
+    fn check_no_pending_events(&self, table: &Table) -> Result<(), SqlError>;
+
     /// Refuses to change a table that an enclosing statement is using.
     fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError>;
 

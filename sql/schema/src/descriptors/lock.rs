@@ -9,6 +9,7 @@ use sql_catalog::{Catalog, CatalogPart, Descriptor, EnabledRoles, LockMode, Tabl
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 
+use super::lock_level::AllowedUse;
 use crate::context::Ddl;
 use crate::state::DdlState;
 
@@ -65,8 +66,13 @@ impl Ddl<'_> {
 
     /// Locks the tables and sequences among these objects in order to change them, in one round.
     pub(crate) async fn lock_tables(&mut self, ids: &[u32], mode: LockMode) -> Result<(), SqlError> {
-        for table in ids.iter().filter_map(|id| self.table_by_id(*id)).filter(|_| !self.allows_use) {
-            self.host.check_not_in_use(&table)?;
+        for table in ids.iter().filter_map(|id| self.table_by_id(*id)) {
+            if self.allowed_use < AllowedUse::PendingEvents {
+                self.host.check_no_pending_events(&table)?;
+            }
+            if self.allowed_use < AllowedUse::PendingEventsAndQueries {
+                self.host.check_not_in_use(&table)?;
+            }
         }
         self.acquire_tables(ids, mode).await
     }

@@ -25,14 +25,32 @@ pub(crate) fn of_statement(kind: &StatementKind) -> LockMode {
     }
 }
 
-/// Whether a statement leaves the rows, columns and existing triggers of its tables alone, so that they may have pending
-/// trigger events or running queries.
-pub(crate) fn allows_use(kind: &StatementKind) -> bool {
-    let StatementKind::Object(statement) = kind else { return false };
-    match &**statement {
+/// How the session itself may be using a table that its statement changes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum AllowedUse {
+    None,
+    /// The statement leaves the table's name, rows, columns and existing triggers alone.
+    PendingEvents,
+    /// It also leaves the indexes alone.
+    PendingEventsAndQueries,
+}
+
+pub(crate) fn allowed_use(kind: &StatementKind) -> AllowedUse {
+    let allows_any = |statement: &ObjectStatement| match statement {
         ObjectStatement::Routine(RoutineStatement::CreateTrigger(trigger)) => !trigger.or_replace,
         ObjectStatement::Access(AccessStatement::Policy(_)) => true,
         other => of_object_statement(other) <= LockMode::ShareUpdateExclusive,
+    };
+    let changes_only_indexes = |statement: &TableStatement| match statement {
+        TableStatement::Drop(objects) => objects.object_type == ObjectType::Index,
+        TableStatement::Alter { kind, .. } => *kind == ObjectType::Index,
+        other => matches!(other, TableStatement::Reindex { .. }),
+    };
+
+    match kind {
+        StatementKind::Object(statement) if allows_any(statement) => AllowedUse::PendingEventsAndQueries,
+        StatementKind::Table(statement) if changes_only_indexes(statement) => AllowedUse::PendingEvents,
+        _ => AllowedUse::None,
     }
 }
 

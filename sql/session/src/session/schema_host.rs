@@ -68,11 +68,15 @@ impl Host for SchemaHost<'_> {
         (locker, state)
     }
 
-    fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError> {
+    fn check_no_pending_events(&self, table: &Table) -> Result<(), SqlError> {
         if self.session.deferred.has_pending_triggers(|id| id == table.id) {
             let message = format!("cannot alter \"{}\" because it has pending trigger events", table.name);
             return Err(SqlError::new(code::OBJECT_IN_USE, message).hint("Run SET CONSTRAINTS ALL IMMEDIATE first."));
         }
+        Ok(())
+    }
+
+    fn check_not_in_use(&self, table: &Table) -> Result<(), SqlError> {
         self.session.calls.refuse_if_in_use(table)
     }
 
