@@ -5,4 +5,6 @@ SELECT 'SET session_replication_role = replica';
 SELECT format('DO %L', format('BEGIN DELETE FROM ONLY %s; EXCEPTION WHEN OTHERS THEN NULL; END', oid::regclass))
 FROM pg_catalog.pg_class WHERE oid >= 16384 AND relkind = 'r';
 
-SELECT format('DROP SCHEMA %I CASCADE', nspname) FROM pg_catalog.pg_namespace WHERE oid >= 16384 OR nspname = 'public';
+-- `public` goes last, because it has the region enum, which tables of other schemas may need.
+SELECT format('DROP SCHEMA %I CASCADE', nspname) FROM pg_catalog.pg_namespace WHERE oid >= 16384 OR nspname = 'public'
+ORDER BY nspname = 'public';
