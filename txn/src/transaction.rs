@@ -98,6 +98,8 @@ pub struct TxnOptions {
     pub relaxed: bool,
     /// Read a past snapshot, and nothing else.
     pub as_of: Option<Timestamp>,
+    /// That snapshot may be [backfilled](Transaction::backfill) after followers have closed it, so they must not serve it.
+    pub reads_backfill: bool,
     /// Bounded staleness: rather than wait for a leaseholder, fail with [`RetryReason::NotClosed`](crate::RetryReason) and the newest
     /// snapshot that the nearest replica has, if that is no older than this. Until [`Transaction::keep_snapshot`].
     pub min_timestamp: Option<Timestamp>,
@@ -119,6 +121,8 @@ pub struct Transaction {
     root: OnceLock<Weak<Transaction>>,
     /// Reads a past snapshot: no locks, no writes, nothing to refresh.
     historical: bool,
+    /// See [`TxnOptions::reads_backfill`].
+    reads_backfill: bool,
     state: Mutex<State>,
     moving: tokio::sync::Mutex<()>,
     /// See [`Transaction::stop_waiting`].
@@ -258,6 +262,7 @@ impl Transaction {
             this: this.clone(),
             root: OnceLock::new(),
             historical,
+            reads_backfill: options.reads_backfill,
             state: Mutex::new(State::new(meta, options)),
             moving: tokio::sync::Mutex::default(),
             stopped_waiting: tokio::sync::Notify::new(),
@@ -397,6 +402,7 @@ impl Transaction {
             let header = BatchHeader {
                 read_timestamp: state.meta.read_timestamp,
                 historical: true,
+                reads_backfill: self.reads_backfill,
                 non_blocking: true,
                 min_timestamp: state.min_timestamp,
                 ..self.gateway.header(None)

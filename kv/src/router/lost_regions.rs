@@ -50,6 +50,7 @@ impl Router {
         state: &RequestState,
     ) -> Result<BatchResponse, Routed> {
         if (batch.header.historical || batch.header.inconsistent)
+            && !batch.header.reads_backfill
             && batch.only_reads()
             && let Some(response) = self.read_at_followers(range, batch, state).await?
         {

@@ -121,7 +121,9 @@ impl Router {
                 let at = header.txn.as_ref().map_or(oldest, |txn| txn.read_timestamp);
                 batch.suits_follower() && !self.hlc.is_future(at.minus(lead))
             }
-            None => header.historical && oldest <= self.settings.closable(self.hlc.interval()),
+            None => {
+                header.historical && !header.reads_backfill && oldest <= self.settings.closable(self.hlc.interval())
+            }
         };
         if !may_be_closed {
             return None;

@@ -19,7 +19,7 @@ fn requests() {
             max_bytes: U64, no_wait: true, historical: true, lock_timeout_ms: U64,
             companion: Some(Box::<TxnMeta>::default()), follower_read: true, min_timestamp: Some(TIMESTAMP),
             non_blocking: true, work_class: WorkClass::Bulk.into(), backfill: true, inconsistent: true,
-            min_closed: Some(TIMESTAMP), claims: true, lists_locks: true, skips_absent: true,
+            min_closed: Some(TIMESTAMP), claims: true, lists_locks: true, skips_absent: true, reads_backfill: true,
         }
         Request { kind: Some(RequestKind::Get(Get::default())) }
         Get { key: blob(), lock: LockStrength::KeyShare.into() }

@@ -54,6 +54,22 @@ fn a_write_from_before_the_closed_timestamp_lands_above_it() {
 }
 
 #[test]
+fn a_read_of_backfilled_versions_goes_to_the_leaseholder() {
+    simulate(20, async {
+        let (cluster, _, follower) = followed(20).await;
+        pass(5).await;
+        let at = ago(&cluster, 4);
+        assert_eq!(read(&cluster, follower, at, None).await, Ok(("0".to_owned(), true)));
+
+        let header =
+            BatchHeader { read_timestamp: at, historical: true, reads_backfill: true, ..BatchHeader::default() };
+        let requests = vec![RequestKind::Get(Get { key: row("a"), ..Get::default() }).into()];
+        let response = cluster.send_batch(follower, BatchRequest { header, requests }).await.expect("read");
+        assert_eq!(response.cost.follower_reads, 0);
+    });
+}
+
+#[test]
 fn an_intent_sends_a_read_to_the_leaseholder_or_further_back() {
     simulate(21, async {
         let (cluster, holder, follower) = followed(21).await;

@@ -75,6 +75,10 @@ pub struct BatchHeader {
     /// nodes of cluster version 5 lock them.
     #[prost(bool, tag = "23")]
     pub skips_absent: bool,
+    /// This historical read may concern backfilled versions, which no closed timestamp covers. The router sends it to the
+    /// leaseholder.
+    #[prost(bool, tag = "24")]
+    pub reads_backfill: bool,
 }
 
 /// The priority of a batch in admission control. Requests that bypass admission are recognized by their kind instead.

@@ -175,6 +175,7 @@ impl BatchRequest {
         let is_plain_refresh =
             |request: &Request| matches!(request.kind, Some(RequestKind::Refresh(Refresh { locked_at: None, .. })));
         (self.header.historical || self.header.txn.is_some())
+            && !self.header.reads_backfill
             && (self.only_reads() || self.requests.iter().all(is_plain_refresh))
     }
 }

@@ -116,7 +116,8 @@ impl Comparison<'_> {
         content: Content<'_>,
     ) -> Result<(), SqlError> {
         let Attempt { node, job, .. } = self.attempt;
-        let transaction = node.database.begin(TxnOptions { as_of: Some(timestamp), ..TxnOptions::default() })?;
+        let options = TxnOptions { as_of: Some(timestamp), reads_backfill: true, ..TxnOptions::default() };
+        let transaction = node.database.begin(options)?;
         transaction.set_non_blocking(true);
 
         let prefix_bytes = keys.prefix().len();

@@ -156,6 +156,7 @@ impl Session {
                 priority: modes.priority.rank(self.open.attempts),
                 lock_timeout: self.settings.timeouts().lock,
                 as_of: past.map(|past| past.timestamp),
+                reads_backfill: false,
             };
             let transaction = self.shared.database.begin(options)?;
             let micros = i64::try_from(transaction.begin_timestamp().wall_ns / 1_000).unwrap_or(i64::MAX);

@@ -206,8 +206,10 @@ impl<'a> JobContext<'a> {
         if self.holds_lock.load(Ordering::Relaxed) {
             settings.push(("lock_timeout".to_owned(), "200ms".to_owned()));
         }
+        // A rewrite reads its copy at the timestamp at which it has written it.
+        let snapshot = TxnOptions { as_of: Some(read_timestamp), reads_backfill: true, ..Default::default() };
         let options = DetachedOptions {
-            transaction: self.node.database.begin(TxnOptions { as_of: Some(read_timestamp), ..Default::default() })?,
+            transaction: self.node.database.begin(snapshot)?,
             catalog,
             database_id: environment.database_id,
             role,
