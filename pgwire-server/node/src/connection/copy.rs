@@ -70,6 +70,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         &mut self,
         columns: usize,
         mut data: CopyStream,
+        precedes_sync: bool,
         cancel: &CancelToken,
     ) -> Result<String, Failure> {
         let _span = traces::span!("send rows");
@@ -91,6 +92,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.framed.flush_if_full().await?;
             }
         }
+        drop(data);
+        self.commit_if(precedes_sync).await?;
         self.framed.send(&CopyDone::new());
         Ok(format!("COPY {rows}"))
     }

@@ -14,7 +14,7 @@ use sql::types::{self, Datum, PgType, TypeSettings};
 use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::rows::{Formats, append_rows, next_batch};
+use super::rows::{Formats, append_rows, canceled, next_batch};
 use super::{Connection, Failure, PROTOCOL_VIOLATION, watched};
 use crate::wire::{Bind, Parse, Target};
 
@@ -290,15 +290,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Outcome::Command { tag } => tag,
                 Outcome::CopyIn(copy) => {
                     let tag = Box::pin(self.copy_in(*copy, cancel)).await?;
-                    // Some drivers take the tag for success, and never look at the answer to Sync.
-                    if (end_of_implicit || self.framed.peek_kind() == Some(b'S'))
-                        && self.session.may_commit_before_sync()
-                    {
-                        self.session.sync().await?;
-                    }
+                    // COPY ignores a Sync before its data. A client that sent one cannot get an answer without another message.
+                    let next = match end_of_implicit {
+                        true => tokio::select! {
+                            biased;
+                            () = cancel.cancelled() => return Err(canceled().into()),
+                            kind = self.framed.next_kind() => kind?,
+                        },
+                        false => self.framed.peek_kind(),
+                    };
+                    self.commit_if(next == Some(b'S')).await?;
                     tag
                 }
-                Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, cancel)).await?,
+                Outcome::CopyOut { columns, data } => {
+                    Box::pin(self.copy_out(columns, data, end_of_implicit, cancel)).await?
+                }
             };
             self.complete(tag);
             return Ok(());
@@ -349,10 +355,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let tag = running.tag.render(count);
         running.rows = RowStream::empty();
         running.is_exhausted = true;
-        if end_of_implicit && self.session.may_commit_before_sync() {
+        self.commit_if(end_of_implicit).await?;
+        self.complete(tag);
+        Ok(())
+    }
+
+    /// Commits before the end of a statement's result, if Sync is next. Some drivers take that end for success, and never look
+    /// at the answer to Sync.
+    pub(super) async fn commit_if(&mut self, precedes_sync: bool) -> Result<(), Failure> {
+        if precedes_sync && self.session.may_commit_before_sync() {
             self.session.sync().await?;
         }
-        self.complete(tag);
         Ok(())
     }
 

@@ -118,7 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 tag.render(self.send_rows(&columns, &formats, &mut rows, cancel).await?)
             }
             Outcome::CopyIn(copy) => Box::pin(self.copy_in(*copy, cancel)).await?,
-            Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, cancel)).await?,
+            Outcome::CopyOut { columns, data } => Box::pin(self.copy_out(columns, data, false, cancel)).await?,
         };
         if is_last {
             // A client that has heard the last tag may take the transaction for committed.

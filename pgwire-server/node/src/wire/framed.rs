@@ -264,6 +264,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Framed<S> {
         })
     }
 
+    /// Waits for the type of the next message; `None` when the client left. Cancel safe.
+    pub async fn next_kind(&mut self) -> Result<Option<u8>, WireError> {
+        while self.incoming.is_empty() && self.fill().await? {}
+        Ok(self.incoming.first().copied())
+    }
+
     /// Whether any part of another message has arrived.
     pub fn has_input(&self) -> bool {
         !self.incoming.is_empty()
