@@ -357,9 +357,11 @@ impl<'a> Inputs<'a> {
         let wanted = if item.is_test() { 1.0 } else { self.required.wanted_rows() };
         let lookup = lookup.map(|plan| {
             // A scan takes the columns of a composite key for independent, while a join knows that they match together.
-            // Only the rows that it reads count: a column that it merely filters by does not make it cheaper.
+            // A join column that it merely filters by does not make it cheaper, so only its other filters count.
             let correction = if keys.len() > 1 && plan.scan_below().is_some() {
-                (matches.min(wanted) / plan.unfiltered().1.rows.max(f64::EPSILON)).max(1.0)
+                let (filters, read) = plan.unfiltered();
+                let local = filters.iter().filter(|filter| !filter.uses(|id| !defined.contains(&id)));
+                (matches.min(wanted) / (read.rows * estimator.selectivity(local)).max(f64::EPSILON)).max(1.0)
             } else {
                 1.0
             };
