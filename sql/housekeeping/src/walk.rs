@@ -241,6 +241,13 @@ impl<'a> Walk<'a> {
             Some(condition) => format!("{} WHERE {span} AND ({condition}\n)", step.head),
             None => format!("{} WHERE {span}", step.head),
         };
+        if step.skips_refused_rows && mutation::is(Mutant::ExpiryNotRechecked) {
+            let Step { source, condition, .. } = step;
+            let live = format!("SELECT FROM {source} WHERE {span} AND NOT {}", condition.as_deref().unwrap_or("true"));
+            if self.session.query(&live, parameters.clone()).await?.rows.is_empty() {
+                sql = format!("{} WHERE {span}", step.head);
+            }
+        }
         if step.is_update {
             sql += &format!(" RETURNING {}", step.key.follows(step.parameters.len()));
         }
