@@ -79,7 +79,7 @@ pub use routine::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,
     RoutineVolatility, StandardBody,
 };
-pub use row_ttl::RowTtl;
+pub use row_ttl::{EXPIRATION_COLUMN, RowTtl};
 pub use sequence::{Counter, SequenceDescriptor};
 pub use statistics::{StatisticsDescriptor, StatisticsKind};
 pub use subscription::{SubscriptionDescriptor, SubscriptionOptions};

@@ -125,7 +125,9 @@ pub use descriptor::{ClassDefinition, GroupMember, MemberSlot, OperatorGroup};
 pub use descriptor::{
     CollationDefinition, DictionaryDefinition, DictionaryTemplate, ObjectDefinition, SchemaObject, TokenMappings,
 };
-pub use descriptor::{DatabaseRegions, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality};
+pub use descriptor::{
+    DatabaseRegions, EXPIRATION_COLUMN, Placement, REGION_COLUMN, REGION_TYPE, SurvivalGoal, TableLocality,
+};
 pub use descriptor::{DdlEvent, EventTriggerDescriptor};
 pub use descriptor::{
     ExtensionDescriptor, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType,

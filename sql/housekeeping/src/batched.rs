@@ -87,7 +87,9 @@ pub fn prepare(catalog: &Catalog, view: &SessionView, request: Request) -> Resul
     let table = find_table(catalog, view, &name)?;
     check_key(catalog, &table, is_only)?;
 
-    let may_change = |key: &sql_catalog::ColumnDescriptor| assigned.contains(&key.name) || key.generated.is_some();
+    let may_change = |key: &sql_catalog::ColumnDescriptor| {
+        assigned.contains(&key.name) || key.generated.is_some() || key.is_hidden_expiration()
+    };
     if !assigned.is_empty() && declared_columns(&table).any(may_change) {
         return Err(SqlError::unsupported("BATCH UPDATE that can change the primary key"));
     }

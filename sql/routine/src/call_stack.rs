@@ -37,8 +37,8 @@ pub(crate) enum Usage {
     /// With the row type of this table.
     Trigger {
         table: u32,
-        /// They have variables, which shift the indexes of the others.
-        hidden_columns: usize,
+        /// Their number and last ID. They have variables, which shift the indexes of the others.
+        hidden_columns: (usize, u32),
         /// The trigger, if it has transition tables, whose names plans depend on.
         referencing: Option<u32>,
     },

@@ -240,7 +240,10 @@ fn invoke<H: Host>(host: &mut H, invocation: Invocation) -> BoxFuture<'_, Result
                     routine.clone(),
                     Usage::Trigger {
                         table: call.table.id,
-                        hidden_columns: call.hidden.as_ref().map_or(0, |fields| fields.len()),
+                        hidden_columns: call
+                            .table
+                            .invisible_columns()
+                            .fold((0, 0), |(count, _), (_, own)| (count + 1, own.id)),
                         referencing: call.transition.as_ref().map(|_| call.table.triggers[call.place].id),
                     },
                 )

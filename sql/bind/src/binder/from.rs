@@ -61,7 +61,7 @@ impl Binder<'_> {
         let output = |at: &usize| Output { name: table.columns[*at].name.clone(), expr: self.column(columns[*at]) };
         Item {
             columns: table.visible_positions.iter().map(output).collect(),
-            hidden: table.hidden_regions().map(|(at, _)| output(&at)).collect(),
+            hidden: table.invisible_columns().map(|(at, _)| output(&at)).collect(),
             relation: Some(table.id),
             locator: columns.iter().skip(table.columns.len()).copied().collect(),
             ..Item::default()

@@ -1,9 +1,10 @@
 //! Target columns and SET clauses.
 
 use sql_catalog::definition::{self as def, NodeId, NodeKind, QueryId, Tree};
-use sql_catalog::{ColumnDescriptor, Privileges};
+use sql_catalog::{ColumnDescriptor, Privileges, Table};
 use sql_context::Row;
 use sql_error::{SqlError, code};
+use sql_functions::FunctionContext;
 use sql_types::Datum;
 use sql_types::PgType;
 
@@ -26,6 +27,8 @@ enum Assigned {
     Parts(usize),
     /// The value is a row, or NULL for all of these.
     Columns(Vec<usize>),
+    /// The statement does not name the column, but the table has it set to its default.
+    Renewed(usize),
 }
 
 impl Assignments {
@@ -39,8 +42,11 @@ impl Assignments {
     ) -> Result<(Assignments, Vec<Expr>), SqlError> {
         let mut set = SetClause { tree, written, old, items: Vec::new() };
         binder.in_clause(Clause::Row("UPDATE"), |binder| list.iter().try_for_each(|item| set.add(item, binder)))?;
-        let (assigned, values) = set.items.into_iter().unzip();
-        let assignments = Assignments(assigned);
+        let (assigned, mut values): (_, Vec<Expr>) = set.items.into_iter().unzip();
+        let mut assignments = Assignments(assigned);
+        if !list.is_empty() {
+            values.extend(assignments.renew(written.table(), binder.context)?);
+        }
 
         let mut seen = Columns::new();
         if let Some(twice) = assignments.positions().find(|position| !seen.insert(*position)) {
@@ -55,12 +61,29 @@ impl Assignments {
         Assignments(positions.iter().copied().map(Assigned::Column).collect())
     }
 
+    /// Adds the table's [renewed column](sql_catalog::TableDescriptor::renewed_position), unless it is assigned already.
+    /// Returns its value.
+    ///
+    /// # Errors
+    /// Those of binding its default.
+    pub fn renew(&mut self, table: &Table, context: FunctionContext<'_>) -> Result<Option<Expr>, SqlError> {
+        let Some(position) = table.renewed_position().filter(|at| !self.touches(&[*at])) else { return Ok(None) };
+        self.0.push(Assigned::Renewed(position));
+        default_of(&table.columns[position], context.catalog, context.session).map(Some)
+    }
+
+    /// The positions of the columns that the statement names, for which it needs a privilege.
+    pub(super) fn named_positions(&self) -> Vec<usize> {
+        self.positions().filter(|position| !self.0.contains(&Assigned::Renewed(*position))).collect()
+    }
+
     /// The same assignments for a table in which the columns have other positions.
     #[must_use]
     pub fn renumbered(&self, new_position: impl Fn(usize) -> usize) -> Assignments {
         let renumber = |assigned: &Assigned| match assigned {
             Assigned::Column(position) => Assigned::Column(new_position(*position)),
             Assigned::Parts(position) => Assigned::Parts(new_position(*position)),
+            Assigned::Renewed(position) => Assigned::Renewed(new_position(*position)),
             Assigned::Columns(all) => Assigned::Columns(all.iter().copied().map(&new_position).collect()),
         };
         Assignments(self.0.iter().map(renumber).collect())
@@ -69,7 +92,9 @@ impl Assignments {
     /// The positions of all assigned columns.
     pub fn positions(&self) -> impl Iterator<Item = usize> {
         let lists = self.0.iter().map(|assigned| match assigned {
-            Assigned::Column(position) | Assigned::Parts(position) => std::slice::from_ref(position),
+            Assigned::Column(position) | Assigned::Parts(position) | Assigned::Renewed(position) => {
+                std::slice::from_ref(position)
+            }
             Assigned::Columns(positions) => positions,
         });
         lists.flatten().copied()
@@ -84,7 +109,9 @@ impl Assignments {
     pub fn apply(&self, mut row: Row, values: &mut impl Iterator<Item = Datum>) -> Row {
         for (assigned, value) in self.0.iter().zip(values) {
             match (assigned, value) {
-                (Assigned::Column(position) | Assigned::Parts(position), value) => row[*position] = value,
+                (Assigned::Column(position) | Assigned::Parts(position) | Assigned::Renewed(position), value) => {
+                    row[*position] = value
+                }
                 (Assigned::Columns(all), Datum::Record(record)) => {
                     all.iter().zip(record.values).for_each(|(at, value)| row[*at] = value)
                 }

@@ -42,7 +42,7 @@ impl BoundChange {
     ) -> Result<Self, SqlError> {
         let (table, roles) = (written.table(), written.writer());
         match &assignments {
-            Some(set) => roles.require_on_columns(table, &set.positions().collect::<Vec<_>>(), Privileges::UPDATE)?,
+            Some(set) => roles.require_on_columns(table, &set.named_positions(), Privileges::UPDATE)?,
             None => roles.require(table.securable(), Privileges::DELETE)?,
         }
         let mut change = Self::bind(table, assignments, binder.context)?;

@@ -168,7 +168,7 @@ impl<'a> Resolver<'a> {
 
         Item {
             columns: visible.iter().copied().map(&mut column).collect(),
-            hidden: table.hidden_regions().map(|(position, _)| column(position)).collect(),
+            hidden: table.invisible_columns().map(|(position, _)| column(position)).collect(),
             name: Some(Cow::Borrowed(&table.name)),
             schema: self.schema_name(table.schema_id),
             range: Some(range),

@@ -67,7 +67,7 @@ pub struct ColumnDescriptor {
     /// VIRTUAL: readers evaluate `generated`, and rows have NULL in its place. Unrelated to [`Self::is_virtual`].
     #[serde(rename = "is_computed_on_read", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_computed_on_read: bool,
-    /// Not named by `*`, not shown: the hidden row ID or region, or a virtual column.
+    /// Not named by `*`, not shown: the hidden row ID, an invisible column, or a virtual column.
     #[serde(rename = "hidden", default)]
     pub hidden: bool,
     /// The table has not declared it, so it is dropped when no parent has it any more.
@@ -123,7 +123,17 @@ impl ColumnDescriptor {
 
     /// Whether it is the key of a table that has declared none.
     pub fn is_row_id(&self) -> bool {
-        self.hidden && self.generated.is_none() && !self.is_hidden_region()
+        self.hidden && self.generated.is_none() && !self.is_invisible()
+    }
+
+    /// Whether it is NOT VISIBLE: `*` omits it, but statements can name it.
+    pub fn is_invisible(&self) -> bool {
+        self.is_hidden_region() || self.is_hidden_expiration()
+    }
+
+    /// Whether column lists and DDL can name it.
+    pub fn is_nameable(&self) -> bool {
+        !self.hidden || self.is_invisible()
     }
 
     /// Whether it stands for an expression of an index. It has no name, is not stored, and is NULL in a row until it is computed.
@@ -185,5 +195,12 @@ impl NotNullOptions {
     /// Whether it means more than PostgreSQL 15's `attnotnull` can say.
     pub fn has_qualifiers(&self) -> bool {
         self.not_valid || self.no_inherit
+    }
+}
+
+impl super::TableDescriptor {
+    /// The [invisible](ColumnDescriptor::is_invisible) columns, with their positions.
+    pub fn invisible_columns(&self) -> impl Iterator<Item = (usize, &ColumnDescriptor)> {
+        self.columns.iter().enumerate().filter(|(_, column)| column.is_invisible())
     }
 }

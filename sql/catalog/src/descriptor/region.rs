@@ -98,11 +98,6 @@ impl TableLocality {
 }
 
 impl TableDescriptor {
-    /// The hidden region columns, with their positions.
-    pub fn hidden_regions(&self) -> impl Iterator<Item = (usize, &ColumnDescriptor)> {
-        self.columns.iter().enumerate().filter(|(_, column)| column.is_hidden_region())
-    }
-
     /// The column that holds each row's region, if the table is REGIONAL BY ROW.
     pub fn region_column(&self) -> Option<&ColumnDescriptor> {
         let TableLocality::ByRow(id) = self.locality else { return None };
@@ -146,13 +141,8 @@ impl IndexDescriptor {
 }
 
 impl ColumnDescriptor {
-    /// Whether it is a NOT VISIBLE column of the region enum. `*` omits it, but statements can name it.
+    /// Whether it is an [invisible](Self::is_invisible) column of the region enum.
     pub fn is_hidden_region(&self) -> bool {
         self.hidden && self.generated.is_none() && self.ty.user_oid().is_some()
-    }
-
-    /// Whether column lists and DDL can name it.
-    pub fn is_nameable(&self) -> bool {
-        !self.hidden || self.is_hidden_region()
     }
 }

@@ -17,9 +17,14 @@ impl Catalog {
         regions.is_some_and(|regions| regions.type_id == id)
     }
 
-    /// Whether a copy or a dump of a table has the column. A hidden region column is needed only if a definition names it.
+    /// Whether LIKE copies the column. An invisible one is needed only if a definition names it.
+    pub fn copies_column(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> bool {
+        !column.hidden || (column.is_invisible() && self.is_column_named(table.id, column.id))
+    }
+
+    /// Whether the system catalogs have the column, and so a dump. Rows would otherwise get a new expiry when it is loaded.
     pub fn lists_column(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> bool {
-        !column.hidden || (column.is_hidden_region() && self.is_column_named(table.id, column.id))
+        column.is_hidden_expiration() || self.copies_column(table, column)
     }
 
     /// Whether a type is a region enum that only unlisted columns use, so that a dump can do without it.

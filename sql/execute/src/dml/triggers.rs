@@ -60,7 +60,7 @@ impl Triggers {
 
     pub(super) fn new(TriggersPlan { table, event, assigned, firing }: TriggersPlan) -> Self {
         let hidden = Vec::from_iter(
-            table.hidden_regions().map(|(_, column)| Field { name: column.name.clone(), ty: column.full_type() }),
+            table.invisible_columns().map(|(_, column)| Field { name: column.name.clone(), ty: column.full_type() }),
         );
         Triggers { table, event, assigned, firing, hidden: (!hidden.is_empty()).then(|| hidden.into()) }
     }
@@ -124,7 +124,7 @@ impl Triggers {
 
             let Some(Datum::Record(record)) = fire(running, call).await? else { return Ok(false) };
             if let Some(new) = &mut new {
-                for (at, column) in self.table.hidden_regions() {
+                for (at, column) in self.table.invisible_columns() {
                     if let Some(value) = record.hidden_value(&column.name) {
                         new[at] = value.clone();
                     }
@@ -224,7 +224,7 @@ impl Triggers {
     /// A row as a value of the table's row type.
     fn record(&self, fields: Arc<[Field]>, row: &[Datum]) -> Result<Datum, SqlError> {
         let hidden = self.hidden.clone().map(|fields| {
-            let values = self.table.hidden_regions().map(|(at, _)| row[at].clone()).collect();
+            let values = self.table.invisible_columns().map(|(at, _)| row[at].clone()).collect();
             Box::new(RecordValue { fields, values, hidden: None })
         });
         Datum::record_with_hidden(fields, values_at(row, &self.table.visible_positions), hidden)

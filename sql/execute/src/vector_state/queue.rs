@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use sql_catalog::{IndexDescriptor, IndexKeys, IndexKind};
+use sql_catalog::{IndexDescriptor, IndexKeys};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use txn::Transaction;
@@ -64,9 +64,9 @@ impl Queue {
         }
     }
 
-    /// Asks to organize an index that a transaction is loading, if it is a vector index.
+    /// Asks to organize an index that a transaction is loading, if upkeep moves its entries.
     pub(crate) fn note_load(&self, transaction: &Arc<Transaction>, table_id: u32, index: &IndexDescriptor) {
-        if index.kind() == IndexKind::Vector {
+        if index.kind().moves_entries() {
             let prefix = IndexKeys::of(table_id, index).prefix().into();
             self.push(Task { step: Step::Survey, prefix }, Duration::ZERO, Some(transaction));
         }

@@ -2,7 +2,7 @@
 
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::pg_catalog::context::shown_columns;
-use sql_catalog::{ColumnDescriptor, Identity, IndexMethod, Table};
+use sql_catalog::{ColumnDescriptor, Identity, IndexMethod, RowTtl, Table};
 use sql_context::names::quote_identifier;
 
 use super::{column_names, constraint, index, partition, placement, sequence, table_name, with_clause};
@@ -58,7 +58,11 @@ fn relation(context: &Context, table: &Table) -> String {
     let mut text = format!("{head} (\n    {}\n)", elements(context, table).join(",\n    "));
     text.extend(partition::key(context, table).map(|key| format!(" PARTITION BY {key}")));
     if !table.options.is_empty() {
-        let options = Vec::from_iter(table.options.iter().map(|(name, value)| format!("{name}={value}")));
+        let is_word = |value: &str| !value.is_empty() && value.chars().all(|c| c.is_ascii_alphanumeric() || c == '.');
+        let options = Vec::from_iter(table.options.iter().map(|(name, value)| match value {
+            value if is_word(value) && !RowTtl::has_option(name) => format!("{name}={value}"),
+            value => format!("{name}='{}'", value.replace('\'', "''")),
+        }));
         text += &format!(" WITH ({})", options.join(", "));
     }
     text + &locality

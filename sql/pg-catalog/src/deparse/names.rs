@@ -211,7 +211,7 @@ impl Builder<'_> {
 
         let RangeKind::Relation { id, .. } = range.kind else { return Vec::new() };
         let columns = self.catalog.table(id).into_iter().flat_map(|table| &table.columns);
-        columns.filter(|column| column.is_hidden_region()).map(|column| Column::new(column.id, &column.name)).collect()
+        columns.filter(|column| column.is_invisible()).map(|column| Column::new(column.id, &column.name)).collect()
     }
 
     fn name_columns(&self, id: RangeId, enclosing: &[String]) -> Vec<Column> {

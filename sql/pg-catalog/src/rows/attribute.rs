@@ -81,7 +81,8 @@ impl<'a> Attribute<'a> {
 /// Whether `pg_attrdef` has a row: a generation expression counts, an identity's sequence does not. A hidden region
 /// column's default is left out, because PostgreSQL could not restore it.
 pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
-    column.generated.is_some() || (column.default.is_some() && column.identity.is_none() && !column.hidden)
+    let is_listed = !column.hidden || column.is_hidden_expiration();
+    column.generated.is_some() || (column.default.is_some() && column.identity.is_none() && is_listed)
 }
 
 const ATTRIBUTE_COLUMNS: [&str; 24] = [

@@ -27,13 +27,20 @@ impl ActionPlan {
         action: ReferentialAction,
         set: Option<&[usize]>,
     ) -> Result<Self, SqlError> {
-        let values = set.map(|set| new_values(key, action, set)).transpose()?;
-        let change = BoundChange::bind(key.table, set.map(Assignments::of_columns), key.context)?;
+        let mut assignments = set.map(Assignments::of_columns);
+        let renewed = assignments.as_mut().map(|own| own.renew(key.table, key.context)).transpose()?.flatten();
+        let values = set.map(|set| new_values(key, action, set, renewed)).transpose()?;
+        let change = BoundChange::bind(key.table, assignments, key.context)?;
         Ok(ActionPlan { change: ChangePlan::new(change), values })
     }
 }
 
-fn new_values(key: &ForeignKeyQueries<'_>, action: ReferentialAction, set: &[usize]) -> Result<Projection, SqlError> {
+fn new_values(
+    key: &ForeignKeyQueries<'_>,
+    action: ReferentialAction,
+    set: &[usize],
+    renewed: Option<Expr>,
+) -> Result<Projection, SqlError> {
     let mut binder = Binder::new(key.context, "", &[]);
     binder.add_table(key.referenced)?;
     let value = |(position, referenced): (usize, &usize)| {
@@ -47,6 +54,7 @@ fn new_values(key: &ForeignKeyQueries<'_>, action: ReferentialAction, set: &[usi
 
     let referenced = key.referenced.positions_of_ids(&key.descriptor.referenced_columns);
     let pairs = key.table.positions_of_ids(&key.descriptor.columns).into_iter().zip(&referenced);
-    let values = pairs.filter(|(own, _)| set.contains(own)).map(value).collect::<Result<_, _>>()?;
+    let values =
+        pairs.filter(|(own, _)| set.contains(own)).map(value).chain(renewed.map(Ok)).collect::<Result<_, _>>()?;
     Ok(Projection::new(referenced, values, &binder.exprs.columns))
 }

@@ -16,8 +16,8 @@ use self::Values::{Boolean, BooleanOrAuto, Integer, Real, Text, Words};
 pub(crate) type Parameters = Vec<(String, String)>;
 
 /// CockroachDB's other options of row TTL.
-const UNSUPPORTED_TTL_OPTIONS: [&str; 4] =
-    ["ttl_expire_after", "ttl_disable_changefeed_replication", "ttl_label_metrics", "ttl_row_stats_poll_interval"];
+const UNSUPPORTED_TTL_OPTIONS: [&str; 3] =
+    ["ttl_disable_changefeed_replication", "ttl_label_metrics", "ttl_row_stats_poll_interval"];
 
 /// The kind of object that parameters are given for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,8 +106,7 @@ pub(crate) fn validated(options: &[SqlOption], target: Target<'_>) -> Result<Par
     for option in options {
         let (name, value) = name_and_value(option)?;
         if target == Target::Table && UNSUPPORTED_TTL_OPTIONS.contains(&name.as_str()) {
-            return Err(SqlError::unsupported(format!("the table option {name}"))
-                .hint("Give a row's expiry with ttl_expiration_expression."));
+            return Err(SqlError::unsupported(format!("the table option {name}")));
         }
         let values = target.values(&name).ok_or_else(|| invalid(format!("unrecognized parameter \"{name}\"")))?;
         if parameters.iter().any(|(other, _)| *other == name) {
@@ -159,7 +158,7 @@ impl Target<'_> {
             (Table, "autovacuum_analyze_threshold") => Integer(0, i32::MAX),
             (Table, "autovacuum_analyze_scale_factor") => Real(0.0, 100.0),
             (Table, "ttl") => Words(&["on", "true"]),
-            (Table, "ttl_expiration_expression" | "ttl_job_cron") => Text,
+            (Table, "ttl_expiration_expression" | "ttl_expire_after" | "ttl_job_cron") => Text,
             (Table, "ttl_select_batch_size" | "ttl_delete_batch_size") => Integer(1, 100_000),
             (Table, "ttl_select_rate_limit" | "ttl_delete_rate_limit") => Integer(0, i32::MAX),
             (Table, "user_catalog_table" | "ttl_pause")

@@ -9,6 +9,7 @@ mod index_marks;
 mod link;
 mod locality;
 mod not_null;
+mod options;
 mod order;
 mod recursion;
 mod removal;
@@ -39,7 +40,6 @@ use crate::change::type_change::storing_column;
 use crate::change::{Change, Online};
 use crate::context::{CommandTag, Ddl, done};
 use crate::indexes::index_definition::IndexDefinition;
-use crate::indexes::storage_parameters::{self, Target};
 use crate::names::resolve;
 use crate::objects::ownership::{is_role, new_owner, put_with_owner};
 use crate::tables::alter::column::{add_column, alter_column, drop_expression, set_expression};
@@ -133,7 +133,9 @@ async fn alter_tree(
         && !changes.iter().any(|change| {
             matches!(change, TableChange::Link(_)) || (table.of_type.is_some() && changes_row_type(change))
         });
-    let is_online = is_alone && changes.iter().any(|change| can_run_online(table, change));
+    let is_online = is_alone
+        && changes.iter().any(|change| can_run_online(table, change))
+        && !changes.iter().any(options::sets_lifetime);
     if !is_online {
         ddl.lock_tables(&ids, ddl.lock_mode).await?;
     }
@@ -260,9 +262,7 @@ async fn apply_to_table(
         TableChange::ForceRowSecurity(is_on) => {
             put_changed(ddl, &table, |table| table.row_security.is_forced = *is_on).await?
         }
-        TableChange::ResetOptions(names) => {
-            put_changed(ddl, &table, |table| storage_parameters::reset(&mut table.options, names)).await?
-        }
+        TableChange::ResetOptions(names) => Box::pin(options::reset_options(ddl, &table, names)).await?,
         TableChange::AddUsingIndex { name, is_primary, index, when } => {
             let name = normalize(name.as_ref().unwrap_or(index));
             add_using_index(ddl, statement, &table, &normalize(index), name, *is_primary, *when).await?
@@ -337,12 +337,7 @@ async fn alter_once(
         Operation::OwnerTo { new_owner } if is_role(ddl, new_owner, table.owner) => Ok(table),
         Operation::OwnerTo { new_owner } => set_owner(ddl, &table, new_owner).await,
         Operation::SetOptionsParens { options } => {
-            let target = if table.is_plain_view() { Target::View } else { Target::Table };
-            let mut changed = table.descriptor().clone();
-            let options = storage_parameters::without_invalid(options, target, &ddl.activity);
-            storage_parameters::set(&mut changed.options, &options, target)?;
-            crate::tables::view::check_may_have_check_option(&changed)?;
-            ddl.put_table(changed).await
+            Box::pin(options::set_options(ddl, statement, &table, options)).await
         }
         Operation::ReplicaIdentity { identity } => index_marks::set_replica_identity(ddl, &table, identity).await,
         other => Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),

@@ -1,5 +1,6 @@
 //! Builds a table's descriptor from column definitions and constraints.
 
+mod expiration;
 mod index;
 mod index_method;
 mod inherit;
@@ -114,6 +115,7 @@ impl TableBuilder<'_> {
         }
 
         locality.map(|clause| self.set_locality(clause)).transpose()?;
+        self.follow_expire_after()?;
 
         for element in elements {
             if let TableElement::Column(column) = element {

@@ -125,6 +125,7 @@ pub(crate) async fn create_table_as(
     let mut builder = table_builder(ddl, &blank, statement);
     add_columns_of_query(&mut builder, &new.columns, columns.iter().map(|(name, ty)| (name.as_str(), ty)))?;
     new.locality.iter().try_for_each(|clause| builder.set_locality(clause))?;
+    builder.add_expiration(ddl.node.database.now()?)?;
     let table = put_new_table(ddl, builder).await?;
 
     let Some(params) = params else { return done("CREATE TABLE AS") };

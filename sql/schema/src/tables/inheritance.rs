@@ -35,6 +35,10 @@ pub(crate) fn check_descriptor(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result
         return Err(SqlError::unsupported("combining REGIONAL BY ROW with partitioning or inheritance")
             .hint("Give each partition LOCALITY REGIONAL BY TABLE IN its region."));
     }
+    if is_linked && table.columns.iter().any(ColumnDescriptor::is_hidden_expiration) {
+        return Err(SqlError::unsupported("combining ttl_expire_after with partitioning or inheritance")
+            .hint("Give a row's expiry with ttl_expiration_expression."));
+    }
     if table.is_partitioned() && has_local_check {
         return Err(invalid_table(format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name)));
     }

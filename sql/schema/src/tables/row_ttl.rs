@@ -5,7 +5,7 @@
 use kv_types::version::Feature;
 use sql_bind::{Binder, Site};
 use sql_catalog::definition::Reference;
-use sql_catalog::{RowTtl, TableDescriptor};
+use sql_catalog::{EXPIRATION_COLUMN, RowTtl, TableDescriptor};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 
@@ -22,9 +22,8 @@ pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlErr
 
     let invalid = |message: &str| SqlError::new(code::INVALID_PARAMETER_VALUE, message);
     let Some(ttl) = table.row_ttl() else {
-        return Err(
-            invalid("the options of row TTL need ttl_expiration_expression").hint("RESET (ttl) removes them all.")
-        );
+        return Err(invalid("the options of row TTL need ttl_expire_after or ttl_expiration_expression")
+            .hint("RESET (ttl) removes them all."));
     };
     if table.view.is_some() || ddl.catalog().is_temporary(table.schema_id) {
         return Err(SqlError::unsupported("row TTL on a materialized view or a temporary table"));
@@ -36,6 +35,7 @@ pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlErr
         ddl.activity.warn(SqlError::new(code::WARNING, message));
     }
     sql_extensions::pg_cron::check_schedule(ttl.cron)?;
+    check_expiration_column(old.as_ref().map(|old| old.descriptor()), table)?;
 
     let Err(error) = check_expression(ddl, table, ttl.expression) else { return Ok(()) };
     if old.is_some_and(|old| old.row_ttl().is_some_and(|old| old.expression == ttl.expression)) {
@@ -45,6 +45,22 @@ pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlErr
             .hint("RESET (ttl) first, and set it again afterwards."));
     }
     Err(SqlError::new(error.code, format!("invalid ttl_expiration_expression: {}", error.message)))
+}
+
+/// The column of `ttl_expire_after` changes only with that option.
+fn check_expiration_column(old: Option<&TableDescriptor>, table: &TableDescriptor) -> Result<(), SqlError> {
+    let Some(lifetime) = table.expire_after() else { return Ok(()) };
+    let default = |table: &TableDescriptor| {
+        let column = &table.columns[table.renewed_position()?];
+        column.default.clone().filter(|_| !column.nullable)
+    };
+    let old = old.filter(|old| old.expire_after() == Some(lifetime));
+    if default(table).is_some() && old.is_none_or(|old| default(old) == default(table)) {
+        return Ok(());
+    }
+
+    let message = format!("cannot change column \"{EXPIRATION_COLUMN}\" of a table with ttl_expire_after");
+    Err(SqlError::new(code::INVALID_TABLE_DEFINITION, message).hint("Change or reset the option instead."))
 }
 
 fn check_expression(ddl: &Ddl<'_>, table: &TableDescriptor, text: &str) -> Result<(), SqlError> {

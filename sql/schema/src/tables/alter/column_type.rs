@@ -41,6 +41,9 @@ pub(super) async fn alter_types(
         if old.is_hidden_region() || table.region_position() == Some(position) {
             return Err(SqlError::unsupported(format!("changing the type of region column \"{}\"", old.name)));
         }
+        if old.is_hidden_expiration() {
+            return Err(SqlError::unsupported(format!("changing the type of column \"{}\"", old.name)));
+        }
 
         let Type { base, typmod, domain, collation: inherited, .. } =
             find_type(&context.catalog, &context.session, data_type)?;

@@ -27,7 +27,7 @@ impl TableBuilder<'_> {
         // Pairs of a part of the model and its copy.
         let mut copies = Vec::new();
         let columns =
-            Vec::from_iter(model.columns.iter().filter(|column| self.context.catalog.lists_column(&model, column)));
+            Vec::from_iter(model.columns.iter().filter(|column| self.context.catalog.copies_column(&model, column)));
         for column in &columns {
             copies.push([column.id, self.add_column_like(column, included).await?].map(TablePart::Column));
         }
@@ -91,7 +91,7 @@ impl TableBuilder<'_> {
         column.tuning.storage = original.tuning.storage.filter(|_| included.contains(&"storage"));
         column.tuning.compression = original.tuning.compression.filter(|_| included.contains(&"compression"));
         column.default = original.default.clone().filter(|_| original.hidden || included.contains(&"defaults"));
-        column.hidden = original.hidden;
+        column.hidden = original.is_hidden_region();
         column.identity = original.identity.filter(|_| included.contains(&"identity"));
         let id = column.id;
 

@@ -2,7 +2,7 @@
 
 use sql_bind::normalize;
 use sql_catalog::definition::{Call, CallSyntax, Callee, Definition, NodeKind, Root, Tree};
-use sql_catalog::{ColumnDescriptor, REGION_COLUMN, REGION_TYPE, TableLocality};
+use sql_catalog::{ColumnDescriptor, EXPIRATION_COLUMN, REGION_COLUMN, REGION_TYPE, TableLocality};
 use sql_error::{SqlError, code};
 use sql_parser::{LocalityClause, syntax};
 use sql_types::PgType;
@@ -71,7 +71,8 @@ impl TableBuilder<'_> {
     /// Applies NOT VISIBLE.
     pub(super) fn hide_column(&mut self, name: &str) -> Result<(), SqlError> {
         let column = self.column_mut(name)?.clone();
-        if !self.holds_region(&column) {
+        let is_expiry = self.table.expire_after().is_some() && column.name == EXPIRATION_COLUMN;
+        if !self.holds_region(&column) && !is_expiry {
             return Err(SqlError::unsupported(format!("NOT VISIBLE for a column that is not of type {REGION_TYPE}")));
         }
         self.column_mut(name)?.hidden = true;
