@@ -111,7 +111,7 @@ impl Session {
                 let count = body.tag()?.rsplit(' ').next().and_then(|word| word.parse::<u64>().ok());
                 self.lines.extend(count.map(|count| format!("count {count}")));
                 self.lines.sort();
-                self.answers.push(Ok(std::mem::take(&mut self.lines)));
+                self.answers.push(Ok(as_unbatched(std::mem::take(&mut self.lines))));
             }
             Message::EmptyQueryResponse => self.answers.push(Ok(Vec::new())),
             Message::ErrorResponse(body) => {
@@ -127,6 +127,16 @@ impl Session {
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// Reduces the result of a BATCH statement, which describes its job, to that of the plain statement.
+fn as_unbatched(lines: Vec<String>) -> Vec<String> {
+    let is_job = lines.iter().any(|line| line == "columns [job_id|status|fraction_completed|rows]");
+    let rows = lines.iter().find_map(|line| line.strip_prefix("row [")?.strip_suffix(']')?.rsplit('|').next());
+    match rows.filter(|_| is_job) {
+        Some(rows) => vec![format!("count {rows}")],
+        None => lines,
     }
 }
 

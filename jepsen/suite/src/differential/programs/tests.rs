@@ -48,7 +48,8 @@ fn only_programs_for_version_18_use_its_sql() {
     let newer = many_programs(Version::Postgres18);
 
     for feature in
-        "BY SOURCE,merge_action,VIRTUAL,WITHOUT OVERLAPS,NOT ENFORCED,JSON_TABLE,MAINTAIN,ON_ERROR".split(',')
+        "BY SOURCE,merge_action,VIRTUAL,WITHOUT OVERLAPS,NOT ENFORCED,JSON_TABLE,MAINTAIN,ON_ERROR,hnsw,BATCH,ttl_"
+            .split(',')
     {
         assert!(newer.contains(feature), "no program has {feature}");
         assert!(!older.contains(feature), "a program for version 15 has {feature}");
