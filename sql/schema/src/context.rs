@@ -18,7 +18,6 @@ use sql_execute::{Actor, Resources, Running};
 use sql_types::{Datum, PgType};
 
 use crate::cluster::ClusterView;
-use crate::descriptors::lock_level::AllowedUse;
 use crate::host::Host;
 use crate::state::DdlState;
 
@@ -240,4 +239,14 @@ fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
         }),
         _ => false,
     }
+}
+
+/// How the session itself may be using a table that its statement changes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum AllowedUse {
+    None,
+    /// The statement leaves the table's name, rows, columns and existing triggers alone.
+    PendingEvents,
+    /// It also leaves the indexes alone.
+    PendingEventsAndQueries,
 }

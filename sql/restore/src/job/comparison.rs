@@ -116,8 +116,7 @@ impl Comparison<'_> {
         content: Content<'_>,
     ) -> Result<(), SqlError> {
         let Attempt { node, job, .. } = self.attempt;
-        let options = TxnOptions { as_of: Some(timestamp), reads_backfill: true, ..TxnOptions::default() };
-        let transaction = node.database.begin(options)?;
+        let transaction = node.database.begin(TxnOptions { as_of: Some(timestamp), ..TxnOptions::default() })?;
         transaction.set_non_blocking(true);
 
         let prefix_bytes = keys.prefix().len();

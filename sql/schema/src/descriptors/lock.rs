@@ -9,8 +9,7 @@ use sql_catalog::{Catalog, CatalogPart, Descriptor, EnabledRoles, LockMode, Tabl
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
 
-use super::lock_level::AllowedUse;
-use crate::context::Ddl;
+use crate::context::{AllowedUse, Ddl};
 use crate::state::DdlState;
 
 impl Ddl<'_> {

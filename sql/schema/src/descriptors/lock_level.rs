@@ -10,6 +10,8 @@ use sql_parser::{
 };
 use sqlparser::ast::{AlterTableOperation as Operation, ObjectType};
 
+use crate::context::AllowedUse;
+
 /// REINDEX gets ACCESS EXCLUSIVE, since PostgreSQL takes that on the index, which every query of the table locks.
 pub(crate) fn of_statement(kind: &StatementKind) -> LockMode {
     match kind {
@@ -23,16 +25,6 @@ pub(crate) fn of_statement(kind: &StatementKind) -> LockMode {
         StatementKind::Object(statement) => of_object_statement(statement),
         _ => LockMode::AccessExclusive,
     }
-}
-
-/// How the session itself may be using a table that its statement changes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AllowedUse {
-    None,
-    /// The statement leaves the table's name, rows, columns and existing triggers alone.
-    PendingEvents,
-    /// It also leaves the indexes alone.
-    PendingEventsAndQueries,
 }
 
 pub(crate) fn allowed_use(kind: &StatementKind) -> AllowedUse {
