@@ -65,6 +65,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
+    /// Whether Sync follows the end of the data. COPY ignores a Sync before its data, so a client that has sent one
+    /// cannot get an answer without another message, which is waited for.
+    pub(super) async fn is_sync_after_copy(&mut self, had_sync: bool, cancel: &CancelToken) -> Result<bool, Failure> {
+        if !had_sync || !self.session.may_commit_before_sync() {
+            return Ok(self.framed.peek_kind() == Some(b'S'));
+        }
+        let mut deadline = self.session.transaction_deadline();
+        tokio::select! {
+            biased;
+            () = cancel.cancelled() => Err(canceled().into()),
+            error = deadline.reached() => Err(error.into()),
+            kind = self.framed.next_kind() => Ok(kind? == Some(b'S')),
+        }
+    }
+
     /// Sends data to its end; returns the command tag.
     pub(super) async fn copy_out(
         &mut self,

@@ -14,7 +14,7 @@ use sql::types::{self, Datum, PgType, TypeSettings};
 use sql::{Column, Hold, Outcome, Prepared, RowStream, Rows, RowsTag, SqlError, Statement, TransactionStatus};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::rows::{Formats, append_rows, canceled, next_batch};
+use super::rows::{Formats, append_rows, next_batch};
 use super::{Connection, Failure, PROTOCOL_VIOLATION, watched};
 use crate::wire::{Bind, Parse, Target};
 
@@ -290,16 +290,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Outcome::Command { tag } => tag,
                 Outcome::CopyIn(copy) => {
                     let tag = Box::pin(self.copy_in(*copy, cancel)).await?;
-                    // COPY ignores a Sync before its data. A client that sent one cannot get an answer without another message.
-                    let next = match end_of_implicit {
-                        true => tokio::select! {
-                            biased;
-                            () = cancel.cancelled() => return Err(canceled().into()),
-                            kind = self.framed.next_kind() => kind?,
-                        },
-                        false => self.framed.peek_kind(),
-                    };
-                    self.commit_if(next == Some(b'S')).await?;
+                    let precedes_sync = Box::pin(self.is_sync_after_copy(end_of_implicit, cancel)).await?;
+                    self.commit_if(precedes_sync).await?;
                     tag
                 }
                 Outcome::CopyOut { columns, data } => {
