@@ -17,7 +17,7 @@ pub use identity::{ObjectIdentity, identify};
 
 use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::pg_catalog::context::{Relation, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::context::{Relation, listed_columns, shown_indexes};
 use sql_catalog::{NotNullConstraint, PublicationDescriptor, Table, TypeDescriptor};
 use sql_error::SqlError;
 
@@ -59,7 +59,10 @@ impl ObjectId {
     fn part_of(self, table: &Table) -> Option<Part> {
         let id = self.id;
         match self.class {
-            "pg_attrdef" => shown_columns(table)
+            "pg_attrdef" => table
+                .columns
+                .iter()
+                .filter(|column| column.is_nameable())
                 .find(|column| default_id(table.id, column.id) == id)
                 .filter(|column| has_default(column))
                 .map(|column| Part::Default(column.id)),
@@ -127,8 +130,10 @@ pub fn objects_of(context: &Context, id: u32) -> Vec<ObjectAddress> {
     if let Some(table) = catalog.table(id) {
         parts.extend([Part::RowType, Part::ArrayType]);
         parts.extend(table.kind().has_query().then_some(Part::Rule));
-        parts.extend(shown_columns(table).map(|column| Part::Column(column.id)));
-        parts.extend(shown_columns(table).filter(|own| has_default(own)).map(|column| Part::Default(column.id)));
+        parts.extend(listed_columns(context, table).map(|column| Part::Column(column.id)));
+        parts.extend(
+            listed_columns(context, table).filter(|own| has_default(own)).map(|column| Part::Default(column.id)),
+        );
         parts.extend(table.constraints().map(|(id, ..)| Part::Constraint(id)));
         parts.extend(table.listed_not_nulls(context.version()).iter().map(|own| Part::Constraint(own.id)));
         parts.extend(shown_indexes(table).map(|index| Part::Index(index.id)));

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_columns, shown_indexes};
+use sql_catalog::pg_catalog::context::{collation_id, index_columns, listed_columns, shown_indexes};
 use sql_catalog::pg_catalog::{Context, SEQUENCE_COLUMNS, SystemTable};
 use sql_catalog::{Acl, ColumnDescriptor, ColumnTuning, Identity, Table};
 use sql_context::{PostgresVersion, Row};
@@ -266,7 +266,7 @@ pub(super) fn physical(ty: PgType) -> (bool, char, char) {
 pub(super) fn pg_attrdef(table: &SystemTable, context: &Context, selection: &Selection) -> Vec<Row> {
     let mut rows = Rows::new(table, ["oid", "adrelid", "adnum", "adbin"]);
     for user in selection.tables(context) {
-        for column in shown_columns(user) {
+        for column in listed_columns(context, user) {
             let default = column.default.as_ref().filter(|_| has_default(column));
             let Some(default) = default.or(column.generated.as_ref()) else { continue };
             rows.push([

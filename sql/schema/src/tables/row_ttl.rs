@@ -50,6 +50,10 @@ pub(crate) fn check(ddl: &Ddl<'_>, table: &TableDescriptor) -> Result<(), SqlErr
 /// The column of `ttl_expire_after` changes only with that option.
 fn check_expiration_column(old: Option<&TableDescriptor>, table: &TableDescriptor) -> Result<(), SqlError> {
     let Some(lifetime) = table.expire_after() else { return Ok(()) };
+    if table.of_type.is_some() {
+        return Err(SqlError::unsupported("ttl_expire_after on a typed table"));
+    }
+
     let default = |table: &TableDescriptor| {
         let column = &table.columns[table.renewed_position()?];
         column.default.clone().filter(|_| !column.nullable)

@@ -36,9 +36,6 @@ impl TableBuilder<'_> {
     pub fn follow_expire_after(&mut self) -> Result<(), SqlError> {
         let Some(lifetime) = self.table.expire_after() else { return Ok(()) };
         let text = format!("pg_catalog.now() OPERATOR(pg_catalog.+) INTERVAL '{}'", normalized(lifetime)?);
-        if self.table.of_type.is_some() {
-            return Err(SqlError::unsupported("ttl_expire_after on a typed table"));
-        }
         if self.table.column(EXPIRATION_COLUMN).is_none() {
             self.add_plain_column(EXPIRATION_COLUMN, &PgType::TimestampTz.into())?;
         }

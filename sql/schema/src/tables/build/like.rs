@@ -2,6 +2,7 @@
 
 use sql_bind::{find_relation, name_parts};
 use sql_catalog::definition::StoredDefinition;
+use sql_catalog::dependency::{ObjectAddress, Part};
 use sql_catalog::{
     ColumnDescriptor, IndexDescriptor, Privileges, RelationRef, SequenceDescriptor, StatisticsDescriptor, Table,
     TablePart,
@@ -26,8 +27,12 @@ impl TableBuilder<'_> {
 
         // Pairs of a part of the model and its copy.
         let mut copies = Vec::new();
-        let columns =
-            Vec::from_iter(model.columns.iter().filter(|column| self.context.catalog.copies_column(&model, column)));
+        let is_copied = |column: &&ColumnDescriptor| match column.is_hidden_expiration() {
+            true => self.table.expire_after().is_some(),
+            false => self.context.catalog.copies_column(&model, column),
+        };
+        let columns = Vec::from_iter(model.columns.iter().filter(is_copied));
+        self.check_expiry_is_not_needed(&model, included)?;
         for column in &columns {
             copies.push([column.id, self.add_column_like(column, included).await?].map(TablePart::Column));
         }
@@ -72,6 +77,26 @@ impl TableBuilder<'_> {
         Ok(())
     }
 
+    /// Options are not copied, so the model's expiry is missing unless the new table has `ttl_expire_after` too.
+    fn check_expiry_is_not_needed(&self, model: &Table, included: &[&str]) -> Result<(), SqlError> {
+        let Some(position) = model.renewed_position().filter(|_| self.table.expire_after().is_none()) else {
+            return Ok(());
+        };
+        let column = model.columns[position].id;
+        let users = self.context.catalog.dependents(ObjectAddress::new(model.id, Part::Column(column)));
+        let is_used = users
+            .iter()
+            .any(|edge| edge.dependent.descriptor == model.id && edge.dependent.part != Part::Default(column));
+        if is_used && ["constraints", "generated", "indexes", "statistics"].iter().any(|kind| included.contains(kind)) {
+            return Err(SqlError::unsupported(format!(
+                "copying definitions that use the expiry of \"{}\"",
+                model.name
+            ))
+            .hint("Give the new table ttl_expire_after too."));
+        }
+        Ok(())
+    }
+
     /// Adds a column for each attribute of a composite type.
     pub fn add_attributes(&mut self, type_id: u32) -> Result<(), SqlError> {
         let ty = self
@@ -91,7 +116,7 @@ impl TableBuilder<'_> {
         column.tuning.storage = original.tuning.storage.filter(|_| included.contains(&"storage"));
         column.tuning.compression = original.tuning.compression.filter(|_| included.contains(&"compression"));
         column.default = original.default.clone().filter(|_| original.hidden || included.contains(&"defaults"));
-        column.hidden = original.is_hidden_region();
+        column.hidden = original.hidden;
         column.identity = original.identity.filter(|_| included.contains(&"identity"));
         let id = column.id;
 
