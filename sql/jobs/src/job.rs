@@ -145,8 +145,10 @@ impl Job {
         })
         .await?;
 
-        // The record cannot lower a threshold, so verify each range with a read.
-        let past = self.database.begin(TxnOptions { as_of: Some(read_timestamp), ..TxnOptions::default() })?;
+        // The record cannot lower a threshold, so verify each range with a read. A follower may know an older threshold,
+        // and the spans may include an index that is being backfilled.
+        let options = TxnOptions { as_of: Some(read_timestamp), reads_backfill: true, ..TxnOptions::default() };
+        let past = self.database.begin(options)?;
         for span in &protection.spans {
             let mut keys = self.cluster.range_starts(span.clone()).await?;
             keys.retain(|key| *key > span.start);
