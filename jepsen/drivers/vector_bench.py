@@ -23,7 +23,7 @@ EXACT_QUERIES = 10
 WARMUP_QUERIES = 20
 TARGET_RECALL = 0.95
 SETTINGS = {"hnsw": "hnsw.ef_search", "ivfflat": "ivfflat.probes"}
-EFFORTS = {"hnsw": [10, 20, 40, 100, 200], "ivfflat": [1, 3, 10, 30]}
+EFFORTS = {"hnsw": [5, 10, 20, 30, 40, 100, 200], "ivfflat": [1, 3, 10, 30]}
 DEFAULT_EFFORTS = {"hnsw": [40], "ivfflat": [1, 10]}
 BATCH_ROWS = 100
 # The rows that a run inserts, by rows per statement.

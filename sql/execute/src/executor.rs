@@ -240,6 +240,12 @@ impl<'p> Execution<'p> {
         self.steps > self.budget
     }
 
+    /// Counts work on so many bytes that is about to begin. An unknown amount exceeds any budget.
+    fn exceeds_budget_with(&mut self, bytes: Option<usize>) -> bool {
+        self.steps += bytes.unwrap_or(0) / BYTES_A_STEP;
+        bytes.is_none() || self.is_over_budget()
+    }
+
     /// Prepares for large inputs: a thread of its own, a memory account and the column cache.
     async fn scale_up(&mut self) {
         if let Some(routines) = self.running.routines.as_ref().filter(|_| self.handoff.is_some())

@@ -43,8 +43,12 @@ pub(crate) const EXTENSION: Extension = Extension {
             &[HalfVector, Int4, Int4],
         ),
         &[
-            function("hamming_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Hamming, a)).operators(&["<~>"]),
-            function("jaccard_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Jaccard, a)).operators(&["<%>"]),
+            function("hamming_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Hamming, a))
+                .operators(&["<~>"])
+                .cheap(),
+            function("jaccard_distance", &[Bit; 2], Float8, |_, a| measure(Distance::Jaccard, a))
+                .operators(&["<%>"])
+                .cheap(),
         ],
     ],
     first_oid: 15_400,
@@ -53,11 +57,11 @@ pub(crate) const EXTENSION: Extension = Extension {
 
 const fn distances(negative_product: &'static str, pair: &'static [PgType]) -> [Function; 5] {
     [
-        function("l2_distance", pair, Float8, |_, a| measure(Distance::L2, a)).operators(&["<->"]),
-        function("l1_distance", pair, Float8, |_, a| measure(Distance::L1, a)).operators(&["<+>"]),
-        function("inner_product", pair, Float8, |_, a| inner_product(&a[0], &a[1]).map(Datum::Float8)),
-        function(negative_product, pair, Float8, |_, a| measure(Distance::InnerProduct, a)).operators(&["<#>"]),
-        function("cosine_distance", pair, Float8, |_, a| measure(Distance::Cosine, a)).operators(&["<=>"]),
+        function("l2_distance", pair, Float8, |_, a| measure(Distance::L2, a)).operators(&["<->"]).cheap(),
+        function("l1_distance", pair, Float8, |_, a| measure(Distance::L1, a)).operators(&["<+>"]).cheap(),
+        function("inner_product", pair, Float8, |_, a| inner_product(&a[0], &a[1]).map(Datum::Float8)).cheap(),
+        function(negative_product, pair, Float8, |_, a| measure(Distance::InnerProduct, a)).operators(&["<#>"]).cheap(),
+        function("cosine_distance", pair, Float8, |_, a| measure(Distance::Cosine, a)).operators(&["<=>"]).cheap(),
     ]
 }
 

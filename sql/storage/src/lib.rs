@@ -23,7 +23,7 @@ pub use key::{
     ordered_term, terms_of,
 };
 pub use value::{Decimal, Encoded, RawValue, RowCodec, StoredColumn, StoredValue};
-pub use value::{integer_datum, out_of_line, pack, pack_portable, unpack, unpack_into};
+pub use value::{integer_datum, out_of_line, pack, pack_portable, packed_bytes, unpack, unpack_into};
 
 #[cfg(test)]
 mod tests;

@@ -287,6 +287,13 @@ pub fn unpack_into(input: &mut &[u8], slot: &mut Datum) -> Result<(), SqlError> 
     Ok(())
 }
 
+/// The stored bytes of a packed value of a type that is held as bytes, without copying them; `None` for other types.
+pub fn packed_bytes(mut packed: &[u8], ty: PgType) -> Option<&[u8]> {
+    take_varint(&mut packed).ok().filter(|header| *header == ty.code() << 3 | BYTES)?;
+    let length = take_varint(&mut packed).ok()?;
+    packed.get(..length.try_into().ok()?)
+}
+
 fn record_from(mut input: &[u8]) -> Result<Datum, SqlError> {
     let (mut fields, mut values) = (Vec::new(), Vec::new());
     while !input.is_empty() {

@@ -94,3 +94,28 @@ fn a_scan_gives_a_hash_join_only_rows_whose_keys_it_has() {
         assert!(plan.contains("on t (actual rows=86 "), "{plan}");
     });
 }
+
+#[test]
+fn distances_agree_with_rows() {
+    with_tables(async |session| {
+        let create = "CREATE EXTENSION vector;
+                      CREATE TABLE points AS SELECT g AS id, v, v::halfvec AS h, lag(v) OVER (ORDER BY g) AS w
+                      FROM generate_series(0, 99) g, LATERAL (
+                          SELECT array_agg(sin(g * i) * i)::vector AS v FROM generate_series(1, 70) i HAVING g <> 5
+                      ) x;
+                      INSERT INTO points VALUES (-1, NULL, NULL, NULL), (-2, '[1]', '[1]', NULL)";
+        run(session, create).await.expect(create);
+
+        let query = format!("'[{}]'", Vec::from_iter((0..70).map(|at| (f64::from(at) / 7.0).to_string())).join(","));
+        for operator in ["<->", "<#>", "<=>", "<+>"] {
+            for (left, right) in [("v", &*query), (&query, "h"), ("v", "w"), ("v", "(SELECT NULL::vector)")] {
+                // The last row has other dimensions.
+                for least in [-1, -2] {
+                    let sorted =
+                        format!("SELECT {left} {operator} {right}, id FROM points WHERE id >= {least} ORDER BY 1, 2");
+                    assert_engines_agree(session, &sorted).await;
+                }
+            }
+        }
+    });
+}

@@ -8,6 +8,9 @@ use multiversion::multiversion;
 /// The number of independent partial sums.
 pub const LANES: usize = 32;
 
+/// Enough independent sums to keep a processor's adders busy.
+const PAIRS_AT_ONCE: usize = 8;
+
 /// A term of a sum over pairs of components.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Term {
@@ -53,6 +56,47 @@ pub fn sum_singles(term: Term, left: &[u8], right: &[u8]) -> f32 {
 #[multiversion(targets("x86_64+avx512f+avx512bw", "x86_64+avx2"))]
 pub fn products_of_singles(left: &[u8], right: &[u8]) -> [f32; 3] {
     in_order(left, right, |x, y| [x * y, x * x, y * y])
+}
+
+/// [`sum_singles`] of many pairs. Each addition waits for the one before it, so several pairs are summed side by side.
+///
+/// # Panics
+/// If the vectors differ in length.
+#[multiversion(targets("x86_64+avx512f+avx512bw", "x86_64+avx2"))]
+pub fn sum_singles_of_pairs(term: Term, pairs: &[[&[u8]; 2]]) -> Vec<f32> {
+    let (groups, rest) = pairs.as_chunks();
+    let mut sums = Vec::with_capacity(pairs.len());
+    for group in groups {
+        sums.extend(match term {
+            Term::Product => side_by_side(group, |x, y| Term::Product.of(x, y)),
+            Term::SquaredDifference => side_by_side(group, |x, y| Term::SquaredDifference.of(x, y)),
+            Term::AbsoluteDifference => side_by_side(group, |x, y| Term::AbsoluteDifference.of(x, y)),
+        });
+    }
+    sums.extend(rest.iter().map(|[left, right]| sum_singles(term, left, right)));
+    sums
+}
+
+#[inline(always)]
+fn side_by_side(pairs: &[[&[u8]; 2]; PAIRS_AT_ONCE], term: impl Fn(f32, f32) -> f32) -> [f32; PAIRS_AT_ONCE] {
+    const STEP_BYTES: usize = LANES * size_of::<f32>();
+    let length = pairs[0][0].len();
+    assert!(pairs.as_flattened().iter().all(|vector| vector.len() == length));
+
+    let (mut sums, mut terms) = ([0.0; PAIRS_AT_ONCE], [[0.0; LANES]; PAIRS_AT_ONCE]);
+    for start in (0..length).step_by(STEP_BYTES) {
+        let end = length.min(start + STEP_BYTES);
+        for ([left, right], terms) in pairs.iter().zip(&mut terms) {
+            let components = left[start..end].as_chunks().0.iter().zip(right[start..end].as_chunks().0);
+            for ((x, y), slot) in components.zip(terms) {
+                *slot = term(f32::from_be_bytes(*x), f32::from_be_bytes(*y));
+            }
+        }
+        for at in 0..LANES.min((end - start) / size_of::<f32>()) {
+            sums.iter_mut().zip(&terms).for_each(|(sum, terms)| *sum += terms[at]);
+        }
+    }
+    sums
 }
 
 #[inline(always)]

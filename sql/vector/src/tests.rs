@@ -3,7 +3,7 @@ use rand::{Rng, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use crate::code::{Estimator, encode};
-use crate::kernel::{Term, products_of_singles, sum, sum_halves, sum_singles};
+use crate::kernel::{Term, products_of_singles, sum, sum_halves, sum_singles, sum_singles_of_pairs};
 use crate::{Metric, Space, kmeans};
 
 const TERMS: [Term; 3] = [Term::Product, Term::SquaredDifference, Term::AbsoluteDifference];
@@ -30,6 +30,19 @@ fn sums_agree_with_double_precision_at_every_length() {
         let products =
             [(&left, &right), (&left, &left), (&right, &right)].map(|(x, y)| sum_singles(Term::Product, x, y));
         assert_eq!(products_of_singles(&left, &right), products);
+    }
+}
+
+#[test]
+fn many_pairs_get_the_same_bits_as_each_alone() {
+    for dimensions in [1, 31, 32, 33, 784] {
+        let stored = |vector: &Vec<f32>| Vec::from_iter(vector.iter().flat_map(|x| x.to_be_bytes()));
+        let all = Vec::from_iter(vectors(3, 20, dimensions).iter().map(stored));
+        let pairs = Vec::from_iter(all.windows(2).map(|pair| [&pair[0][..], &pair[1]]));
+        for term in TERMS {
+            let alone = Vec::from_iter(pairs.iter().map(|[left, right]| sum_singles(term, left, right)));
+            assert_eq!(sum_singles_of_pairs(term, &pairs), alone, "{term:?} of {dimensions}");
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 mod floats;
 mod numerics;
 mod strings;
+mod vectors;
 
 use std::sync::Arc;
 
@@ -16,11 +17,13 @@ use arrow::compute::{and_kleene, is_not_null, is_null, max, min, not, or_kleene}
 use arrow::datatypes::{DataType, Float64Type};
 use shortcuts::Shortcut;
 use sql_bind::tree::{ColumnId, Comparison, EvalContext, Expr, Op, Traits};
+use sql_extensions::vector::Distance;
 use sql_plan::arrow_type::{data_type, to_scalar};
 use sql_types::{BinaryOperator, Datum, PgType};
 
 use crate::columns::{Decimals, conform, integers};
 use numerics::Numerics;
+use vectors::Vectors;
 
 /// Each level of an expression may hold a column.
 const LEVELS_MAX: usize = 12;
@@ -79,13 +82,23 @@ impl Operands<'_> {
             (Op::Arithmetic(_) | Op::Cast(_), _) if ty == PgType::Numeric => self.numerics(expr, levels)?.into_array(),
             (Op::Arithmetic(operator), [left, right]) if ty == PgType::Float8 => Arc::new(floats::arithmetic(
                 *operator,
-                array(left)?.as_primitive_opt()?,
-                array(right)?.as_primitive_opt()?,
+                &floats::widen(&array(left)?)?,
+                &floats::widen(&array(right)?)?,
             )?),
             (Op::Cast(_), [inner]) if ty == PgType::Float8 => Arc::new(floats::widen(&array(inner)?)?),
             (Op::Cast(_), [inner]) if ty == PgType::Text && inner.ty.base == PgType::Varchar => array(inner)?,
             (Op::Cast(_), [inner]) if ty == PgType::Text && inner.ty.base == PgType::Bpchar => {
                 Arc::new(strings::unpad(array(inner)?.as_string_opt()?))
+            }
+            (Op::Call(function), [left, right])
+                if matches!(left.ty.base, PgType::PgVector | PgType::HalfVector) && ty == PgType::Float8 =>
+            {
+                let operand = |arg| match constant(arg, &self.context) {
+                    Some(value) => Some(Vectors::Constant(value)),
+                    None => array(arg).map(Vectors::Column),
+                };
+                let distance = Distance::of_function(function.name)?;
+                Arc::new(vectors::distances(distance, left.ty.base, [operand(left)?, operand(right)?], self.rows)?)
             }
             _ => return None,
         };

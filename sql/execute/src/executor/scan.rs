@@ -174,7 +174,9 @@ impl<'p> TableScan<'p> {
         let large_rows = Shortcut::ScanOverflow.threshold(LARGE_ROWS);
         let becomes_large = self.rows_passed < large_rows && self.rows_passed + self.page.len() >= large_rows;
         self.rows_passed += self.page.len();
-        if becomes_large || run.is_over_budget() {
+        // A search reads much more than it returns.
+        let is_long = self.search.as_ref().is_some_and(|search| run.exceeds_budget_with(search.expected_bytes()));
+        if becomes_large || is_long || run.is_over_budget() {
             run.scale_up().await;
         }
         self.account.clone_from(&run.account);

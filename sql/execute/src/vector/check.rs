@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_catalog::{IndexDescriptor, Table};
-use sql_vector::{Metric, Space, code};
+use sql_vector::{Space, code};
 use txn::LockStrength;
 
 use super::Result;
@@ -78,8 +78,7 @@ impl<'a> Resolver<'a> {
             let mut tree = Tree::open(transaction, &resources.vectors, placement.tree.clone()).await?;
             let space = placement.column.space(tree.head.as_ref().map_or(0, |head| head.seed));
 
-            let anywhere = Target { point: &[], metric: Metric::Euclidean, salt: 0 };
-            let all = tree.nearest_leaves(anywhere, usize::MAX).await?;
+            let all = tree.nearest_leaves(Target::at(&[]), usize::MAX).await?;
             let centroids = all.into_iter().map(|leaf| (leaf.id, leaf.centroid)).collect();
             if self.trees.len() >= TREES_MAX {
                 self.trees.clear();

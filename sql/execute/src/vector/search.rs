@@ -16,6 +16,7 @@ use std::sync::Arc;
 use sql_catalog::{IndexDescriptor, Table};
 use sql_context::memory::Hold;
 use sql_types::Datum;
+use sql_vector::code;
 use txn::{GetOptions, KeyValue, ScanRequest};
 
 use self::candidates::Candidates;
@@ -92,6 +93,13 @@ impl<'a> Search<'a> {
 
     pub fn is_done(&self) -> bool {
         self.unranked.is_empty()
+    }
+
+    /// About how much the next page has to read; `None` if that is not known.
+    pub fn expected_bytes(&self) -> Option<usize> {
+        let rows = (self.window_rows + self.page_rows).saturating_sub(self.window.len());
+        let dimensions = self.source.column.dimensions;
+        Some(rows * dimensions * size_of::<f32>() + self.candidates.expected_entries()? * code::length(dimensions))
     }
 
     /// The next rows, perhaps none.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_error::{RetryScope, SqlError, code};
 use sql_vector::Metric;
+use sql_vector::code::Estimator;
 use txn::{GetOptions, Isolation, LockStrength, ReadKind, Timestamp, Transaction};
 
 use super::records::{Head, NodeRecord, decode, decode_centroid, decode_epoch};
@@ -24,6 +25,9 @@ const CHILDREN_MAX: usize = 256;
 /// A walk follows this many inner nodes of each level, and one more for so many wanted leaves.
 const BEAM_MIN: usize = 3;
 const LEAVES_PER_BEAM: usize = 4;
+
+/// Of the children that their codes preselect, twice the wanted number and so many more are ranked exactly.
+const SPARE_CHILDREN: usize = 8;
 
 pub(super) const UNVERIFIED: GetOptions = GetOptions {
     lock: LockStrength::None,
@@ -44,6 +48,15 @@ pub(super) struct Target<'a> {
     pub metric: Metric,
     /// Decides between equal centroids, so that identical vectors spread over their leaves.
     pub salt: u32,
+    /// Preselects the centroids by their codes.
+    pub estimator: Option<&'a Estimator>,
+}
+
+impl<'a> Target<'a> {
+    /// The Euclidean neighbors of a point, by exact distances.
+    pub fn at(point: &'a [f32]) -> Self {
+        Target { point, metric: Metric::Euclidean, salt: 0, estimator: None }
+    }
 }
 
 pub(super) struct Tree<'a> {
@@ -136,7 +149,7 @@ impl<'a> Tree<'a> {
 
     /// The open leaf for a new entry. REQUIRES: the tree has a head.
     pub async fn leaf_for(&mut self, point: &[f32], primary_key: &[u8]) -> Result<Child> {
-        let target = Target { point, metric: Metric::Euclidean, salt: crc32c::crc32c(primary_key) };
+        let target = Target { salt: crc32c::crc32c(primary_key), ..Target::at(point) };
         let nearest = self.nearest_leaves(target, 1).await?;
         nearest.into_iter().find(|leaf| !leaf.is_draining).ok_or_else(|| corrupt("no leaf is open"))
     }
@@ -179,12 +192,11 @@ impl<'a> Tree<'a> {
                 nodes.push(node);
             }
 
-            let children = nodes.iter().flat_map(|node| &node.children);
             if nodes.first().is_none_or(|node| node.level == 0) {
-                return Ok(Some((nearest(children, target, count).cloned().collect(), is_whole)));
+                return Ok(Some((nearest(&nodes, target, count).cloned().collect(), is_whole)));
             }
-            is_whole &= children.clone().count() <= width;
-            frontier = nearest(children, target, width).map(|child| (child.id, child.stamp)).collect();
+            is_whole &= nodes.iter().map(|node| node.children.len()).sum::<usize>() <= width;
+            frontier = nearest(&nodes, target, width).map(|child| (child.id, child.stamp)).collect();
         }
     }
 
@@ -214,29 +226,38 @@ impl<'a> Tree<'a> {
             children.push(Child { id: NodeId(child.id), stamp: child.stamp, is_draining: child.is_draining, centroid });
         }
 
-        let node = Arc::new(Node { stamp, level: record.level, children });
+        let node = Arc::new(Node::new(stamp, record.level, children));
         self.cache.insert(key, Item::Node(node.clone()));
         Ok(Some(node))
     }
 }
 
 /// The nearest children in order, up to the `count`th that is not draining.
-fn nearest<'c>(
-    children: impl Iterator<Item = &'c Child>,
-    Target { point, metric, salt }: Target<'_>,
-    count: usize,
-) -> impl Iterator<Item = &'c Child> {
+fn nearest<'c>(nodes: &'c [Arc<Node>], target: Target<'_>, count: usize) -> impl Iterator<Item = &'c Child> {
+    let Target { point, metric, salt, estimator } = target;
     let tie_break = |child: &Child| (child.id.0 ^ u64::from(salt)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
     let by_rank = |one: &(f32, &Child), other: &(f32, &Child)| {
         one.0.total_cmp(&other.0).then_with(|| tie_break(one.1).cmp(&tie_break(other.1)))
     };
+    let keep = |ranked: &mut Vec<(f32, &Child)>, kept: usize| {
+        if kept < ranked.len() {
+            ranked.select_nth_unstable_by(kept, by_rank);
+            ranked.truncate(kept);
+        }
+    };
 
-    let mut ranked = Vec::from_iter(children.map(|child| (metric.rank(point, &child.centroid), child)));
+    let mut ranked = Vec::from_iter(nodes.iter().flat_map(|node| &node.children).map(|child| (0.0, child)));
     let kept = count.saturating_add(ranked.iter().filter(|(_, child)| child.is_draining).count());
-    if kept < ranked.len() {
-        ranked.select_nth_unstable_by(kept, by_rank);
-        ranked.truncate(kept);
+    let preselected = kept.saturating_mul(2).saturating_add(SPARE_CHILDREN);
+    // The codes repay their computation only in a cached node.
+    if let Some(estimator) = estimator.filter(|_| preselected < ranked.len() && Shortcut::VectorCache.is_enabled()) {
+        let estimates = nodes.iter().flat_map(|node| node.estimate(estimator));
+        ranked.iter_mut().zip(estimates).for_each(|((rank, _), estimate)| *rank = estimate);
+        keep(&mut ranked, preselected);
     }
+
+    ranked.iter_mut().for_each(|(rank, child)| *rank = metric.rank(point, &child.centroid));
+    keep(&mut ranked, kept);
     ranked.sort_unstable_by(by_rank);
 
     let mut open = 0;

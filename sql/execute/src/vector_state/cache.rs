@@ -31,10 +31,7 @@ struct BySize;
 impl Weighter<Bytes, Item> for BySize {
     fn weight(&self, key: &Bytes, item: &Item) -> u64 {
         let bytes = match item {
-            // It keeps its children's centroids alive.
-            Item::Node(node) => {
-                node.children.iter().map(|child| size_of_val(child) + size_of_val(&*child.centroid)).sum()
-            }
+            Item::Node(node) => node.bytes(),
             Item::Centroid(centroid) => size_of_val(&**centroid),
             Item::Leaf(leaf, _) => leaf.bytes(),
         };

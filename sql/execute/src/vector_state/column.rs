@@ -15,7 +15,7 @@ pub(crate) struct VectorColumn {
     /// Its position in the table.
     pub position: usize,
     pub distance: Distance,
-    dimensions: usize,
+    pub dimensions: usize,
 }
 
 impl VectorColumn {

@@ -1,8 +1,9 @@
 //! Inner nodes and leaves in memory.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use sql_vector::code::{self, Estimator};
 use txn::KeyValue;
 
 use super::keys::{NodeId, TreeKeys};
@@ -12,6 +13,35 @@ pub(crate) struct Node {
     pub stamp: u64,
     pub level: u32,
     pub children: Vec<Child>,
+    /// The mean of the centroids, and their codes relative to it. A search computes them.
+    codes: OnceLock<(Vec<f32>, Vec<u8>)>,
+}
+
+impl Node {
+    pub fn new(stamp: u64, level: u32, children: Vec<Child>) -> Node {
+        Node { stamp, level, children, codes: OnceLock::new() }
+    }
+
+    /// Estimates the ranks of its children. Their codes are a thirtieth of their centroids' size.
+    pub fn estimate(&self, estimator: &Estimator) -> Vec<f32> {
+        let Some(first) = self.children.first() else { return Vec::new() };
+        let (mean, codes) = self.codes.get_or_init(|| {
+            let mut mean = vec![0.0; first.centroid.len()];
+            for child in &self.children {
+                mean.iter_mut().zip(&*child.centroid).for_each(|(mean, x)| *mean += x / self.children.len() as f32);
+            }
+            let codes = self.children.iter().flat_map(|child| code::encode(&child.centroid, &mean)).collect();
+            (mean, codes)
+        });
+        estimator.estimate(mean, codes)
+    }
+
+    /// Its size in memory, with the centroids that it keeps alive.
+    pub fn bytes(&self) -> usize {
+        let of_child =
+            |child: &Child| size_of_val(child) + size_of_val(&*child.centroid) + code::length(child.centroid.len());
+        self.children.iter().map(of_child).sum()
+    }
 }
 
 #[derive(Clone)]

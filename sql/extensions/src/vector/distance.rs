@@ -3,7 +3,7 @@
 use sql_error::{SqlError, checkpoint};
 use sql_types::special::vector::{dimensions, type_of};
 use sql_types::{Datum, PgType};
-use sql_vector::kernel::{Term, products_of_singles, sum_halves, sum_singles};
+use sql_vector::kernel::{Term, products_of_singles, sum_halves, sum_singles, sum_singles_of_pairs};
 
 use crate::function::Result;
 
@@ -38,6 +38,17 @@ impl Distance {
         })
     }
 
+    /// The distance that an operator or a function of the extension computes for two vectors.
+    pub fn of_function(name: &str) -> Option<Distance> {
+        Some(match name {
+            "<->" | "l2_distance" => Distance::L2,
+            "<#>" => Distance::InnerProduct,
+            "<=>" | "cosine_distance" => Distance::Cosine,
+            "<+>" | "l1_distance" => Distance::L1,
+            _ => return None,
+        })
+    }
+
     /// Its operator.
     pub fn symbol(self) -> &'static str {
         match self {
@@ -59,10 +70,7 @@ impl Distance {
             Distance::L2 => sum(Term::SquaredDifference, left, right)?.sqrt(),
             Distance::InnerProduct => -inner_product(left, right)?,
             Distance::L1 => sum(Term::AbsoluteDifference, left, right)?,
-            Distance::Cosine => {
-                let (product, squares) = product_and_squares(left, right)?;
-                1.0 - (product / squares.sqrt()).clamp(-1.0, 1.0)
-            }
+            Distance::Cosine => cosine_distance(product_and_squares(left, right)?),
             Distance::Hamming => count_bits(left, right, |x, y| x != y)?,
             Distance::Jaccard => match count_bits(left, right, |x, y| x && y)? {
                 0.0 => 1.0,
@@ -70,6 +78,44 @@ impl Distance {
             },
         })
     }
+
+    /// [`Distance::between`] for many pairs of stored vectors of type `ty`. `None` for bit strings, and unless all have
+    /// the same dimensions.
+    pub fn of_pairs(self, ty: PgType, pairs: &[[&[u8]; 2]]) -> Option<Vec<f64>> {
+        if pairs.as_flattened().windows(2).any(|vectors| vectors[0].len() != vectors[1].len()) {
+            return None;
+        }
+        let sums = |term: Term, pairs: &[[&[u8]; 2]]| {
+            let sums = match ty {
+                PgType::HalfVector => pairs.iter().map(|[left, right]| sum_halves(term, left, right)).collect(),
+                _ => sum_singles_of_pairs(term, pairs),
+            };
+            sums.into_iter().map(f64::from)
+        };
+
+        Some(match self {
+            Distance::L2 => sums(Term::SquaredDifference, pairs).map(f64::sqrt).collect(),
+            Distance::InnerProduct => sums(Term::Product, pairs).map(|product| -product).collect(),
+            Distance::L1 => sums(Term::AbsoluteDifference, pairs).collect(),
+            Distance::Cosine => {
+                // One side is usually the same vector in all pairs.
+                let squares = |side: usize| {
+                    let mut own = Vec::from_iter(pairs.iter().map(|pair| [pair[side]; 2]));
+                    if own.windows(2).all(|own| std::ptr::eq(own[0][0], own[1][0])) {
+                        own.truncate(1);
+                    }
+                    sums(Term::Product, &own).cycle()
+                };
+                let squares = squares(0).zip(squares(1)).map(|(left, right)| left * right);
+                sums(Term::Product, pairs).zip(squares).map(cosine_distance).collect()
+            }
+            Distance::Hamming | Distance::Jaccard => return None,
+        })
+    }
+}
+
+fn cosine_distance((product, squares): (f64, f64)) -> f64 {
+    1.0 - (product / squares.sqrt()).clamp(-1.0, 1.0)
 }
 
 pub(super) fn inner_product(left: &Datum, right: &Datum) -> Result<f64> {

@@ -31,3 +31,4 @@ SELECT id, count(*) FILTER (WHERE flag) OVER (ORDER BY k RANGE 1 PRECEDING), avg
 SELECT sum(r * g), sum(c) FROM (SELECT g, rank() OVER w AS r, count(*) OVER w AS c FROM generate_series(0, 17000) g WINDOW w AS (PARTITION BY g / 16384 ORDER BY g / 3)) x
 SELECT twice(k), sum(twice(id)), count(*) FILTER (WHERE twice(id) > 9) FROM $t GROUP BY k ORDER BY 1
 SELECT DISTINCT CASE WHEN day > NULL::date THEN r ELSE 0.1::float4 END FROM $t
+SELECT 1 - f, r * k, big / nullif(f, 0), r + f, id FROM $t ORDER BY 1, 2, 3, 4, 5

@@ -3,7 +3,7 @@
 //! It reads the nearest leaves first, and doubles their number while the farther half of them still has a notable share of
 //! the best entries. Easy queries thus read few leaves.
 
-use std::cmp::Ordering;
+use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
@@ -39,6 +39,8 @@ pub(super) struct Candidates<'a> {
     /// The leaves that have been read, each with the reach that includes it.
     leaves: Vec<(Arc<Leaf>, f64)>,
     heap: BinaryHeap<Candidate>,
+    /// Entries that are not in the heap yet. Most searches end without needing them.
+    passed_over: Vec<Candidate>,
     /// The number of entries that the first call has taken, and that all have.
     first_taken: usize,
     taken: usize,
@@ -73,10 +75,21 @@ impl<'a> Candidates<'a> {
             reach: 0.0,
             leaves: Vec::new(),
             heap: BinaryHeap::new(),
+            passed_over: Vec::new(),
             first_taken: 0,
             taken: 0,
             memory: running.memory.hold(0)?,
         })
+    }
+
+    /// The entries that the next widening would read; `None` if it includes an initial leaf, which can have any size.
+    pub fn expected_entries(&self) -> Option<usize> {
+        let leaves = |probe: &Probe<'_>| {
+            let open = probe.tree.head.as_ref().filter(|head| !head.has_initial_leaf)?.open_leaves;
+            Some((self.effort.first_leaves(open) * self.reach.max(1.0)).min(open as f64) as usize)
+        };
+        let leaves: Option<usize> = self.probes.iter().filter(|probe| !probe.is_exhausted).map(leaves).sum();
+        Some(leaves? * LeafSizes::current().target)
     }
 
     /// The primary keys of the next `count` entries; fewer only at the end.
@@ -86,23 +99,34 @@ impl<'a> Candidates<'a> {
         }
         let reach_max = REACH_MAX * ((self.taken + count) as f64 / self.first_taken as f64).sqrt();
 
+        self.heap.append(&mut std::mem::take(&mut self.passed_over).into());
+        // The farthest is on top.
+        let mut best = BinaryHeap::from_iter(std::iter::from_fn(|| self.heap.pop()).take(count).map(Reverse));
         loop {
-            let best = Vec::from_iter(std::iter::from_fn(|| self.heap.pop()).take(count));
-            let far = best.iter().filter(|own| self.leaves[own.leaf as usize].1 > self.reach / 2.0).count();
+            let far = best.iter().filter(|Reverse(own)| self.leaves[own.leaf as usize].1 > self.reach / 2.0).count();
             let wants_more =
                 best.len() < count || (self.reach < reach_max && self.effort.wants_more_leaves(far, count));
             if !wants_more || self.probes.iter().all(|probe| probe.is_exhausted) {
                 self.taken += best.len();
-                let key_of = |own: &Candidate| self.leaves[own.leaf as usize].0.primary_key(own.position as usize);
-                return Ok(best.iter().map(key_of).collect());
+                let key_of = |Reverse(own): Reverse<Candidate>| {
+                    self.leaves[own.leaf as usize].0.primary_key(own.position as usize)
+                };
+                return Ok(best.into_sorted_vec().into_iter().map(key_of).collect());
             }
 
-            self.heap.extend(best);
-            self.widen(source).await?;
+            let mut found = self.widen(source).await?;
+            best.extend(found.drain(found.len().saturating_sub(count - best.len())..).map(Reverse));
+            for candidate in &mut found {
+                if let Some(mut farthest) = best.peek_mut().filter(|farthest| *candidate > farthest.0) {
+                    std::mem::swap(candidate, &mut farthest.0);
+                }
+            }
+            self.passed_over.append(&mut found);
         }
     }
 
-    async fn widen(&mut self, source: &Source<'_>) -> Result<()> {
+    /// Doubles the reach, and returns the entries of the new leaves.
+    async fn widen(&mut self, source: &Source<'_>) -> Result<Vec<Candidate>> {
         self.reach = (2.0 * self.reach).max(1.0);
         let (effort, reach) = (self.effort, self.reach);
         let mut unfinished = Vec::from_iter(self.probes.iter_mut().filter(|probe| !probe.is_exhausted));
@@ -114,7 +138,9 @@ impl<'a> Candidates<'a> {
             self.memory.grow(new_estimators * ESTIMATOR_BYTES_PER_DIMENSION * source.column.space(0).dimensions())?;
 
             let reads = Vec::from_iter(probes.iter_mut().map(|probe| probe.read(source, effort, reach)));
-            for (leaf, reach, estimates) in try_join_all(reads).await?.into_iter().flatten() {
+            let read = try_join_all(reads).await?;
+            candidates.reserve(read.iter().flatten().map(|(.., estimates)| estimates.len()).sum());
+            for (leaf, reach, estimates) in read.into_iter().flatten() {
                 self.memory.grow(leaf.bytes() + estimates.len() * size_of::<Candidate>())?;
                 let number = self.leaves.len() as u32;
                 candidates.extend((0..).zip(estimates).map(|(position, estimate)| Candidate {
@@ -125,8 +151,7 @@ impl<'a> Candidates<'a> {
                 self.leaves.push((leaf, reach));
             }
         }
-        self.heap.append(&mut candidates.into());
-        sql_context::interrupt::check()
+        sql_context::interrupt::check().map(|()| candidates)
     }
 }
 
@@ -160,8 +185,8 @@ impl Probe<'_> {
 
         let first = effort.first_leaves(head.open_leaves);
         let count = (first * reach).ceil() as usize;
-        let nearest =
-            self.tree.nearest_leaves(Target { point: &point, metric: space.metric(), salt: 0 }, count).await?;
+        let target = Target { point: &point, metric: space.metric(), salt: 0, estimator: Some(&estimator) };
+        let nearest = self.tree.nearest_leaves(target, count).await?;
         let hides_draining = mutation::is(Mutant::VectorSearchSkipsDraining);
 
         let (mut unread, mut open) = (Vec::new(), 0.0);
@@ -170,7 +195,9 @@ impl Probe<'_> {
             unread.extend(self.read.insert(leaf.id).then_some((leaf, open / first)));
         }
         for some in unread.chunks(LEAVES_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|(leaf, _)| self.read_leaf(source, leaf.id, leaf.is_draining)));
+            let reads = Vec::from_iter(
+                some.iter().map(|(leaf, _)| Box::pin(self.read_leaf(source, leaf.id, leaf.is_draining))),
+            );
             for ((child, reach), leaf) in some.iter().zip(try_join_all(reads).await?) {
                 if leaf.codes.len() != leaf.len() * code::length(point.len()) {
                     return Err(corrupt("a code has the wrong length"));

@@ -137,7 +137,7 @@ async fn reassign_neighbors(
     let cache = &organizer.resources.vectors;
     for new in added {
         let transaction = organizer.begin()?;
-        let target = Target { point: &new.centroid, metric: Metric::Euclidean, salt: 0 };
+        let target = Target::at(&new.centroid);
         let mut nearest =
             Tree::open(&transaction, cache, keys.clone()).await?.nearest_leaves(target, NEIGHBORS).await?;
         nearest.retain(|leaf| !leaf.is_draining && added.iter().all(|own| own.id != leaf.id));
