@@ -389,6 +389,15 @@ impl PhysicalPlan {
         if let PhysicalNode::Scan(scan) = &plan.node { Some(scan) } else { None }
     }
 
+    /// Whether it searches a vector index.
+    pub(crate) fn has_nearest_scan(&self) -> bool {
+        let mut found = false;
+        self.walk(&mut |part| {
+            found |= matches!(&part.node, PhysicalNode::Scan(scan) if scan.access.nearest().is_some())
+        });
+        found
+    }
+
     /// Whether it reads a table that has statistics.
     pub(crate) fn is_analyzed(&self) -> bool {
         let mut found = false;

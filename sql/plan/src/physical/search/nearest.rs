@@ -47,11 +47,7 @@ fn sorted(search: &Search<'_>, input: &Group, keys: &[SortKey], counts: &[Expr])
     let required = Required { order: vec![key.clone()], wanted: counts.to_vec(), ..Required::default() };
 
     let Planned { plan, sorted } = search.plan(input, required.clone());
-    let mut is_searched = false;
-    plan.walk(&mut |part| {
-        is_searched |= matches!(&part.node, PhysicalNode::Scan(scan) if scan.access.nearest().is_some())
-    });
-    if sorted == 0 || !is_searched {
+    if sorted == 0 || !plan.has_nearest_scan() {
         return None;
     }
 

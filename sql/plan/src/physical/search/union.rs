@@ -5,7 +5,7 @@ use std::sync::Arc;
 use shortcuts::Shortcut;
 use sql_bind::tree::{self, ColumnId, Expr, Op, PartitionLevel, SetKind, SortKey, Traits};
 use sql_catalog::PartitionBound;
-use sql_types::PgType;
+use sql_types::{PgType, Type};
 
 use super::{Search, sort};
 use crate::logical::LogicalNode;
@@ -68,7 +68,12 @@ pub(super) fn plan(search: &Search<'_>, group: &Group, set: &tree::SetOperation,
         let streams = branches.iter().map(|branch| sort::streaming(search, branch.group, branch.required.clone()));
         let streams = Vec::from_iter(streams);
         node.is_consecutive = are_consecutive(&branches);
-        if node.is_consecutive || streams.iter().any(Option::is_some) {
+        let is_merged = match passed.order.iter().all(|key| may_compute_early(search, key, &key.values[0])) {
+            true => node.is_consecutive || streams.iter().any(Option::is_some),
+            // An index has the operand of the distance for all its rows.
+            false => streams.iter().all(|stream| stream.as_ref().is_some_and(PhysicalPlan::has_nearest_scan)),
+        };
+        if is_merged {
             return Planned { plan: merge(search, node, &branches, streams), sorted: passed.order.len() };
         }
     }
@@ -111,13 +116,22 @@ fn discount_lookup(
     Some(())
 }
 
-/// The leading keys that can be computed from the union's columns, even for rows that are discarded later.
+/// Whether a value of a key may be computed for rows that are discarded later.
+fn may_compute_early(search: &Search<'_>, key: &OrderKey, value: &Expr) -> bool {
+    let has_one_length =
+        |ty: Type| ty.typmod >= 0 && matches!(ty.base, PgType::PgVector | PgType::HalfVector | PgType::Bit);
+    // The distance to vectors of one length fails for all rows or for none.
+    (key.is_approximate && !value.uses(|id| !has_one_length(search.context.ty(id)))) || !may_fail(value)
+}
+
+/// The leading keys that can be computed from the union's columns: for any row, or for those in a vector index.
 fn own_prefix(search: &Search<'_>, order: &[OrderKey], columns: &[ColumnId]) -> Vec<OrderKey> {
     let own = |key: &OrderKey| {
         let is_own = |value: &&Expr| {
-            // The distance to vectors of one length fails for all rows or for none.
-            let is_uniform = key.is_approximate && !value.uses(|id| search.context.ty(id).typmod < 0);
-            value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && (is_uniform || !may_fail(value))
+            let fits_index =
+                key.is_approximate && value.args.iter().all(|arg| arg.ty.typmod >= 0 || !arg.uses(|_| true));
+            let is_safe = fits_index || may_compute_early(search, key, value);
+            value.uses(|_| true) && !value.uses(|id| !columns.contains(&id)) && is_safe
         };
         Some(OrderKey { values: vec![key.values.iter().find(is_own)?.clone()], ..*key })
     };
