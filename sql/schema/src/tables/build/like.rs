@@ -28,7 +28,7 @@ impl TableBuilder<'_> {
         // Pairs of a part of the model and its copy.
         let mut copies = Vec::new();
         let is_copied = |column: &&ColumnDescriptor| match column.is_hidden_expiration() {
-            true => self.table.expire_after().is_some(),
+            true => self.table.expire_after().is_some() && self.table.renewed_position().is_none(),
             false => self.context.catalog.copies_column(&model, column),
         };
         let columns = Vec::from_iter(model.columns.iter().filter(is_copied));
@@ -84,10 +84,17 @@ impl TableBuilder<'_> {
         };
         let column = model.columns[position].id;
         let users = self.context.catalog.dependents(ObjectAddress::new(model.id, Part::Column(column)));
-        let is_used = users
-            .iter()
-            .any(|edge| edge.dependent.descriptor == model.id && edge.dependent.part != Part::Default(column));
-        if is_used && ["constraints", "generated", "indexes", "statistics"].iter().any(|kind| included.contains(kind)) {
+        let is_copied = |part: Part| {
+            included.contains(&match part {
+                Part::Default(other) | Part::Column(other) if other != column => "generated",
+                Part::Constraint(id) if model.checks.iter().any(|check| check.id == id) => "constraints",
+                Part::Constraint(id) if model.foreign_keys.iter().any(|key| key.id == id) => return false,
+                Part::Constraint(_) | Part::Index(_) => "indexes",
+                Part::Statistics(_) => "statistics",
+                _ => return false,
+            })
+        };
+        if users.iter().any(|edge| edge.dependent.descriptor == model.id && is_copied(edge.dependent.part)) {
             return Err(SqlError::unsupported(format!(
                 "copying definitions that use the expiry of \"{}\"",
                 model.name
