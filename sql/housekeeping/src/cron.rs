@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use sql_catalog::{Catalog, ExtensionDescriptor};
 use sql_error::{SqlError, code};
 use sql_extensions::Extension;
-use sql_jobs::{Job, JobKind, NewJob};
+use sql_jobs::{Job, JobKind, NewJob, Progress};
 use sql_schedule::{Entry, Timetable};
 use sql_types::{Datum, PgType};
 
@@ -164,7 +164,12 @@ impl<'a> Run<'a> {
         let id = row.and_then(|row| row[0].as_i64()).ok_or_else(|| SqlError::internal("a cron run has no ID"))?;
 
         let transaction = self.recorder.transaction().await?;
-        self.job.checkpoint_in(&transaction, |progress| progress.state = id.into()).await?;
+        let record = |progress: &mut Progress| {
+            let is_first = progress.state.is_null() || mutation::is(Mutant::CronRunStartsAgain);
+            debug_assert!(is_first, "cron_run_starts_once: run {} has been recorded", progress.state);
+            progress.state = id.into();
+        };
+        self.job.checkpoint_in(&transaction, record).await?;
         drop(transaction);
         self.recorder.query("COMMIT", Vec::new()).await.map(|_| id)
     }

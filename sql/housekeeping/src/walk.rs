@@ -266,7 +266,15 @@ impl<'a> Walk<'a> {
             return self.job.checkpoint(|progress| next.record(progress, count)).await.map(|()| count);
         }
         let transaction = self.session.transaction().await?;
-        self.job.checkpoint_in(&transaction, |progress| next.record(progress, count)).await?;
+        let advance = |progress: &mut Progress| {
+            debug_assert_eq!(
+                progress.state["reached"],
+                serde_json::json!(position.reached),
+                "batch_commits_with_checkpoint: the batch does not begin at the stored key"
+            );
+            next.record(progress, count);
+        };
+        self.job.checkpoint_in(&transaction, advance).await?;
         drop(transaction);
         self.session.query("COMMIT", Vec::new()).await.map(|_| count)
     }
