@@ -466,9 +466,12 @@ pub(super) struct Start {
     /// Time that open transactions get to finish after `meridian node drain`, SIGTERM or SIGINT.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     pub drain_grace: Duration,
-    /// Let tests break this node's links, clock and disk through its HTTP port.
-    #[arg(long, hide = true, conflicts_with = "certs_dir")]
+    /// Let tests break this node's links, clock and disk through its HTTP port. A secure node also needs a token.
+    #[arg(long, hide = true)]
     pub fault_hooks: bool,
+    /// The bearer token that requests to the fault hooks must have.
+    #[arg(long, hide = true, env = "MERIDIAN_FAULT_HOOKS_TOKEN", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub fault_hooks_token: Option<String>,
 }
 
 /// `--clock-error`

@@ -178,6 +178,10 @@ fn options(
         node_dead_after_ms: u64::try_from(start.node_dead_after.as_millis())?,
         ..kv::Settings::default()
     };
+    anyhow::ensure!(
+        !start.fault_hooks || start.fault_hooks_token.is_some() || access.client_tls().is_none(),
+        "with --certs-dir, --fault-hooks needs a secret in MERIDIAN_FAULT_HOOKS_TOKEN"
+    );
     let memory = memory(&start);
     let maintained = start.maintained_clock.then(|| Arc::new(Adjtimex) as _);
     Ok(NodeOptions {
@@ -204,6 +208,7 @@ fn options(
         drain_grace: start.drain_grace,
         faulty: false,
         fault_hooks: start.fault_hooks,
+        fault_hooks_token: start.fault_hooks_token,
         beginning,
     })
 }

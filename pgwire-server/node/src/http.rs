@@ -48,6 +48,8 @@ pub struct HttpState {
     pub monitor: Arc<Monitor>,
     /// What the node may be made to suffer, where that may be set from outside.
     pub faults: Option<Hooks>,
+    /// The bearer token that this needs, if any.
+    pub faults_token: Option<Arc<str>>,
 }
 
 impl HttpState {
@@ -78,14 +80,15 @@ pub fn serve(
     let backend = Arc::new(ConsoleBackend::new(state.clone(), listener.address()));
     let console = meridian_console::router(backend, Arc::clone(&state.monitor), exposure);
     let router = Router::new()
-        .route("/health", get(health))
-        .route("/health/live", get(live))
-        .route("/health/stale-reads", get(stale_reads))
-        .route("/metrics", get(metrics))
         .route("/faults/link", post(faults::set_link))
         .route("/faults/clock", post(faults::set_clock))
         .route("/faults/disk", post(faults::set_disk))
         .route("/faults/engine", post(faults::set_engine))
+        .route_layer(axum::middleware::from_fn_with_state(state.clone(), faults::authorize))
+        .route("/health", get(health))
+        .route("/health/live", get(live))
+        .route("/health/stale-reads", get(stale_reads))
+        .route("/metrics", get(metrics))
         .with_state(state)
         .merge(console);
 

@@ -110,6 +110,8 @@ pub struct NodeOptions {
     pub faulty: bool,
     /// Faults can be set through the HTTP port.
     pub fault_hooks: bool,
+    /// The bearer token that this needs, if any.
+    pub fault_hooks_token: Option<String>,
     /// How it begins, when its data directory is new.
     pub beginning: Beginning,
 }
@@ -298,6 +300,7 @@ impl StartingNode {
     /// Starts answering health checks and serving the console's pages, which do not wait for the cluster either.
     fn start_http_port(&self, listener: BoundedListener, waiting: &Waiting, metrics: &Arc<Metrics>) -> HttpState {
         let state = HttpState {
+            faults_token: self.options.fault_hooks_token.as_deref().map(Arc::from),
             node: Arc::default(),
             transactions: Arc::default(),
             waiting: waiting.clone(),

@@ -7,14 +7,20 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::{Node, eventually};
+use crate::reload::create_certificates;
+use crate::support::{Node, eventually, meridian};
 
 const SINGLE_NODE: [&str; 3] = ["start-single-node", "--insecure", "--fault-hooks"];
 
 /// The whole response to a request such as `GET /health`. A node's SQL, RPC and HTTP ports are consecutive.
 async fn http(node: &Node, request: &str) -> Result<String> {
+    http_with(node, request, "").await
+}
+
+/// The same with header lines.
+async fn http_with(node: &Node, request: &str, headers: &str) -> Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", node.sql_port + 2)).await?;
-    stream.write_all(format!("{request} HTTP/1.0\r\n\r\n").as_bytes()).await?;
+    stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n").as_bytes()).await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
     Ok(response)
@@ -128,4 +134,27 @@ async fn the_last_of_three_nodes_reports_unavailable_ranges() -> Result<()> {
     first.kill().await?;
     second.kill().await?;
     eventually(async || metric(&third, "ranges_unavailable").await.is_ok_and(|ranges| ranges > 0.0)).await
+}
+
+#[tokio::test]
+async fn the_fault_hooks_of_a_secure_node_need_a_token() -> Result<()> {
+    let home = TempDir::new()?;
+    let certs = create_certificates(&home.path().join("certs")).await?;
+    let flags = ["start-single-node", &certs, "--fault-hooks"];
+
+    let mut refused = Node::launch(meridian(), &home.path().join("refused"), &flags)?;
+    assert_ne!(refused.exit_code().await?, Some(0));
+    assert!(refused.log().contains("MERIDIAN_FAULT_HOOKS_TOKEN"), "{}", refused.log());
+
+    let mut command = meridian();
+    command.env("MERIDIAN_FAULT_HOOKS_TOKEN", "secret");
+    let node = Node::launch(command, &home.path().join("data"), &flags)?;
+    node.logged("ready: psql").await?;
+    for (headers, status) in
+        [("", "401"), ("Authorization: Bearer secre\r\n", "401"), ("Authorization: Bearer secret\r\n", "200")]
+    {
+        let response = http_with(&node, "POST /faults/clock?offset_us=0", headers).await?;
+        assert!(response.starts_with(&format!("HTTP/1.0 {status}")), "{response}");
+    }
+    await_health(&node, r#""status":"ok""#).await.map(drop)
 }

@@ -13,7 +13,7 @@ use tokio_postgres::error::SqlState;
 use crate::support::{Node, eventually, meridian, run};
 
 /// Creates a CA and a node certificate, and returns the `--certs-dir` flag for them.
-async fn create_certificates(directory: &Path) -> Result<String> {
+pub async fn create_certificates(directory: &Path) -> Result<String> {
     let flag = format!("--certs-dir={}", directory.display());
     let key = format!("--ca-key={}/ca.key", directory.display());
     run(&["cert", "create-ca", &flag, &key]).await?;

@@ -93,6 +93,7 @@ impl Cluster<'_> {
             drain_grace: Duration::ZERO,
             faulty: topology.latency != Latency::NONE,
             fault_hooks: false,
+            fault_hooks_token: None,
             beginning,
         })
     }

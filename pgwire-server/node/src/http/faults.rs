@@ -3,14 +3,29 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use axum::extract::{RawQuery, State};
-use axum::http::StatusCode;
+use axum::extract::{RawQuery, Request, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
 use raft_groups::NodeId;
+use ring::digest::{SHA256, digest};
 
 use super::HttpState;
 use crate::faults::{Hooks, LinkFault};
 
 type Answer = (StatusCode, &'static str);
+
+/// Refuses a request without the node's token. Comparing digests keeps the time from revealing a part of it.
+pub(super) async fn authorize(State(state): State<HttpState>, request: Request, next: Next) -> Response {
+    let given =
+        request.headers().get(header::AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+    let differs =
+        |token: &str| digest(&SHA256, token.as_bytes()).as_ref() != digest(&SHA256, given.unwrap_or_default()).as_ref();
+    if state.faults_token.as_deref().is_some_and(differs) {
+        return (StatusCode::UNAUTHORIZED, "the fault hooks need their token\n").into_response();
+    }
+    next.run(request).await
+}
 
 /// `POST /faults/link?node=2&delay_us=1000&cut=true&bytes_per_second=62500`: the link from here to a node. Omitted
 /// faults are lifted.
