@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Parser, Subcommand};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
-use jepsen_harness::{control, matrix, online_ddl, pgbench, run, upgrade};
+use jepsen_harness::{control, matrix, online_ddl, pgbench, run, soak, upgrade};
 use jepsen_sim::allocator::AllocatorArguments;
 use jepsen_sim::command::SimArguments;
 use jepsen_sim::mutants::MutantArguments;
@@ -30,6 +30,8 @@ enum Command {
     Run(run::RunArguments),
     /// Run workloads at each isolation level under each nemesis, and print a table of the verdicts.
     Matrix(matrix::MatrixArguments),
+    /// Run many features at once on a secure cluster under every kind of fault, then check its data and its resources.
+    Soak(soak::SoakArguments),
     /// Run seeds in simulation, in virtual time, and check what came of each.
     Sim(SimArguments),
     /// Bring known bugs back, one at a time, and see whether the simulated suite catches them.
@@ -152,6 +154,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Cluster(arguments) => run_cluster(arguments).await,
         Command::Run(arguments) => run::run(&arguments).await,
         Command::Matrix(arguments) => matrix::run(&arguments).await,
+        Command::Soak(arguments) => soak::run(&arguments).await,
         Command::Sim(_) | Command::Scale(_) => bail!("simulation runs by itself"),
         Command::Mutants(arguments) => jepsen_sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => jepsen_suite::run(&arguments).await,

@@ -7,6 +7,7 @@
 //! Knows nothing of what runs on the cluster.
 
 mod child_process;
+mod commands;
 mod container;
 mod containers;
 mod deployment;
@@ -24,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use meridian_client::ConnectionFlags;
 use tokio_postgres::{Client, NoTls};
 use topology::{Latency, Topology};
 
@@ -62,6 +64,8 @@ pub struct ClusterConfig {
     pub first_sql_port: Option<u16>,
     /// Let links be slowed down and cut. Latency needs it.
     pub fault_hooks: bool,
+    /// Nodes and clients use TLS with certificates, and the stores are encrypted. It needs RocksDB, and excludes containers.
+    pub is_secure: bool,
     /// More arguments for every node.
     pub arguments: Vec<String>,
     /// More environment variables for single nodes, by index.
@@ -89,6 +93,7 @@ impl ClusterConfig {
             binary: find_binary()?,
             first_sql_port: None,
             fault_hooks: true,
+            is_secure: false,
             arguments: Vec::new(),
             environment: Vec::new(),
             confinement: Confinement::None,
@@ -163,13 +168,15 @@ impl Cluster {
         let sites: Vec<_> = (0..config.nodes).map(|index| deployment.site(index)).collect();
         let join: Vec<String> = sites.iter().map(|site| format!("{}:{}", site.address.0, site.address.1)).collect();
         let directory = std::path::absolute(&config.directory)?;
-        let mut arguments = config.arguments.clone();
+        let hosts = Vec::from_iter(sites.iter().map(|site| site.ports.host));
+        let mut arguments = [config.create_secrets(&hosts).await?, config.arguments.clone()].concat();
         if config.fault_hooks {
             arguments.push("--fault-hooks".to_owned());
         }
         if !arguments.iter().any(|argument| argument.starts_with("--clock-error")) {
             arguments.push(format!("--clock-error={}us", config.clock_error.as_micros()));
         }
+        let hooks_token = format!("{:032x}", clock::Random::from_entropy().next_u128());
         let mut nodes = Vec::new();
         for (index, site) in sites.into_iter().enumerate() {
             let environment = config.environment.iter().filter(|(node, ..)| *node == index);
@@ -185,6 +192,7 @@ impl Cluster {
                 more: arguments.clone(),
                 environment: environment.map(|(_, name, value)| (name.clone(), value.clone())).collect(),
                 volume_mib: config.volume_mib,
+                hooks_token: hooks_token.clone(),
             })?);
         }
         let links = Links::new(deployment, config.nodes);
@@ -215,19 +223,12 @@ impl Cluster {
     }
 
     async fn init(&self) -> Result<()> {
-        let ports = self.nodes[0].ports();
-        let address = format!("{}:{}", ports.host, ports.rpc);
         let mut last = String::new();
         for _ in 0..100 {
-            let output = child_command(&self.config.binary)
-                .args(["init", "--host", &address, "--log", "warn"])
-                .output()
-                .await
-                .context("meridian init did not start")?;
-            if output.status.success() {
-                return Ok(());
+            match self.administer(0, &["init", "--log", "warn"]).await {
+                Ok(_) => return Ok(()),
+                Err(error) => last = format!("{error:#}"),
             }
-            last = String::from_utf8_lossy(&output.stderr).into_owned();
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         bail!("meridian init failed: {last}\n{}", self.nodes[0].log_tail())
@@ -385,6 +386,11 @@ impl Cluster {
         &mut self.nodes[index]
     }
 
+    /// The ID that a node was given when it joined.
+    pub fn node_id(&self, index: usize) -> u64 {
+        self.node_ids[index]
+    }
+
     /// What it was started as.
     pub fn config(&self) -> &ClusterConfig {
         &self.config
@@ -395,7 +401,7 @@ impl Cluster {
     /// # Errors
     /// When the node does not accept it.
     pub async fn connect(&self, index: usize) -> Result<Client> {
-        connect_to(self.sql_address(index)).await
+        open(self.sql_address(index), "postgres", self.config.certs_dir()).await
     }
 
     /// A node's SQL address.
@@ -410,18 +416,10 @@ impl Cluster {
 /// # Errors
 /// When nobody accepts it.
 pub async fn connect(port: u16) -> Result<Client> {
-    connect_to(SocketAddr::from(([127, 0, 0, 1], port))).await
+    connect_to_database(SocketAddr::from(([127, 0, 0, 1], port)), "postgres").await
 }
 
-/// A connection to a SQL address, as user postgres.
-///
-/// # Errors
-/// When nobody accepts it.
-pub async fn connect_to(address: SocketAddr) -> Result<Client> {
-    connect_to_database(address, "postgres").await
-}
-
-/// The same to another database than `postgres`.
+/// A connection to a database at a SQL address, as user postgres.
 ///
 /// # Errors
 /// When nobody accepts it.
@@ -435,6 +433,15 @@ pub async fn connect_to_database(address: SocketAddr, database: &str) -> Result<
         }
     });
     Ok(client)
+}
+
+/// The same, with TLS and a client certificate if there is a directory of certificates.
+pub(crate) async fn open(address: SocketAddr, database: &str, certs_dir: Option<PathBuf>) -> Result<Client> {
+    if certs_dir.is_none() {
+        return connect_to_database(address, database).await;
+    }
+    let (host, database) = (Some(address.to_string()), Some(database.to_owned()));
+    ConnectionFlags { host, database, certs_dir, ..ConnectionFlags::default() }.target()?.connect(drop).await
 }
 
 /// The last lines of a log file.

@@ -3,6 +3,7 @@
 //! ```text
 //!   run     ──▶ one workload on a cluster while a nemesis injects faults ──▶ a verdict
 //!   matrix  ──▶ a run for every workload, isolation level and nemesis ──▶ a table of verdicts
+//!   soak    ──▶ many features at once on a secure cluster, under every fault, for an hour
 //!   control ──▶ the same workloads on PostgreSQL, whose guarantees are known
 //! ```
 //!
@@ -20,6 +21,7 @@ pub mod online_ddl;
 pub mod pgbench;
 pub mod postgres;
 pub mod run;
+pub mod soak;
 pub mod upgrade;
 
 pub use filter::require_known;

@@ -85,10 +85,14 @@ pub async fn run(arguments: &MatrixArguments) -> Result<()> {
 
 fn cells(arguments: &MatrixArguments, seed: u64) -> Vec<RunArguments> {
     let workloads: Vec<String> = workload::names().into_iter().map(str::to_owned).collect();
+    // Three nodes cannot spare one, and a cell is too short for every fault.
+    let mut faults = Fault::value_variants().to_vec();
+    faults.retain(|fault| *fault != Fault::Every && (*fault != Fault::Decommission || arguments.nodes > 3));
+
     let mut cells = Vec::new();
     for workload in chosen(&arguments.workload, &workloads) {
         for &isolation in chosen(&arguments.isolation, Isolation::value_variants()) {
-            for &nemesis in chosen(&arguments.nemesis, Fault::value_variants()) {
+            for &nemesis in chosen(&arguments.nemesis, &faults) {
                 let folder = format!("{workload}-{}-{}", isolation.name(), nemesis.name());
                 cells.push(RunArguments {
                     workload: workload.clone(),

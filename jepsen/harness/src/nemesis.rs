@@ -19,11 +19,13 @@
 //! | `disk-stall` | one node's log hangs |
 //! | `restart` | all nodes are restarted in turn, each with SIGTERM |
 //! | `replace` | a node is killed, its data is removed, and it joins as a new one |
+//! | `decommission` | a node is decommissioned, and a new one joins |
 //! | `mixed` | any of these that can be done here |
 //! | `overload` | other clients offer four times the capacity, beside a bulk load |
 //! | `region-kill`, `region-pause` | `kill` or `pause`, for all nodes of a region |
 //! | `region-cut`, `region-one-way` | a region is cut off, in both directions or in one |
 //! | `region-mixed` | any of these four, `clock` or `restart` |
+//! | `every` | all that can be done here, in shuffled rounds; the first node's process is never ended |
 //!
 //! At most a minority of the nodes is broken at any time, and one fault after another; with more nodes than copies a range may still
 //! lose its quorum until the fault is healed.
@@ -42,6 +44,10 @@ use jepsen_workloads::history::Recorder;
 use crate::cluster::Cluster;
 use crate::database::ProcessDatabase;
 use fault::Injury;
+pub(crate) use fault::check_all_run;
+
+/// The node whose process [`Fault::Every`] never ends, so that a leak has time to show.
+pub const SURVIVOR: usize = 0;
 
 /// What is done to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -74,6 +80,8 @@ pub enum Fault {
     Restart,
     /// A node is replaced by a new one.
     Replace,
+    /// A node is decommissioned, and a new one joins.
+    Decommission,
     /// Any of these.
     Mixed,
     /// Other clients offer four times the capacity, beside a bulk load.
@@ -88,11 +96,13 @@ pub enum Fault {
     RegionOneWay,
     /// Any fault of a region, clock jumps or a rolling restart.
     RegionMixed,
+    /// All of these, in shuffled rounds. The first node's process is never ended.
+    Every,
 }
 
 impl Fault {
     /// All that can be mixed.
-    const SINGLE: [Fault; 13] = [
+    const SINGLE: [Fault; 14] = [
         Fault::Kill,
         Fault::Pause,
         Fault::Partition,
@@ -106,6 +116,7 @@ impl Fault {
         Fault::DiskStall,
         Fault::Restart,
         Fault::Replace,
+        Fault::Decommission,
     ];
 
     /// The faults of [`Fault::RegionMixed`].
@@ -116,8 +127,18 @@ impl Fault {
     pub(crate) fn needs_regions(self) -> bool {
         matches!(
             self,
-            Fault::RegionKill | Fault::RegionPause | Fault::RegionCut | Fault::RegionOneWay | Fault::RegionMixed
+            Fault::RegionKill
+                | Fault::RegionPause
+                | Fault::RegionCut
+                | Fault::RegionOneWay
+                | Fault::RegionMixed
+                | Fault::Every
         )
+    }
+
+    /// Whether it ends the processes of its victims.
+    fn ends_processes(self) -> bool {
+        matches!(self, Fault::Kill | Fault::RegionKill | Fault::Restart | Fault::Replace | Fault::Decommission)
     }
 
     /// Its name on the command line.
@@ -128,12 +149,12 @@ impl Fault {
 
     /// Whether nodes need disks of limited size for it.
     pub fn needs_volumes(self) -> bool {
-        matches!(self, Fault::DiskFull | Fault::Mixed)
+        matches!(self, Fault::DiskFull | Fault::Mixed | Fault::Every)
     }
 
     /// Whether nodes need network namespaces to have it done by the kernel.
     pub fn cuts_links(self) -> bool {
-        matches!(self, Fault::Partition | Fault::OneWay | Fault::CutLink | Fault::Mixed)
+        matches!(self, Fault::Partition | Fault::OneWay | Fault::CutLink | Fault::Mixed | Fault::Every)
             || matches!(self, Fault::RegionCut | Fault::RegionOneWay | Fault::RegionMixed)
     }
 
@@ -167,13 +188,9 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
     let end = tokio::time::Instant::now() + plan.duration;
     if plan.fault == Fault::None {
         tokio::time::sleep_until(end).await;
-        return fault::check_all_run(cluster).await;
+        return check_all_run(cluster).await;
     }
-    let kinds: Vec<Fault> = match plan.fault {
-        Fault::Mixed => Fault::SINGLE.into_iter().filter(|kind| is_possible(cluster, &plan, *kind)).collect(),
-        Fault::RegionMixed => Fault::REGIONAL.to_vec(),
-        one => vec![one],
-    };
+    let (kinds, mut round) = (kinds(cluster, &plan), Vec::new());
     // A shorter fault cannot exceed the bound.
     let is_probed = plan.hold > RECOVERY_BOUND && cluster.len() >= 3;
     let database = ProcessDatabase::of(cluster);
@@ -185,9 +202,13 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
     tokio::time::sleep(rest).await;
     ensure!(!is_probed || tokio::time::Instant::now() + plan.hold < end, "--time leaves no room for one fault");
     while tokio::time::Instant::now() + plan.hold < end {
-        let kind = kinds[random.range(0, kinds.len() as u64) as usize];
+        if round.is_empty() {
+            round.clone_from(&kinds);
+        }
+        let kind = round.swap_remove(random.range(0, round.len() as u64) as usize);
         let leaseholder = if is_probed { cluster.leaseholder(availability::TABLE).await.ok() } else { None };
-        let injury = Injury::choose(kind, cluster, leaseholder, &random);
+        let survivor = (plan.fault == Fault::Every && kind.ends_processes()).then_some(SURVIVOR);
+        let injury = Injury::choose(kind, cluster, leaseholder, survivor, &random);
         let (name, detail) = (kind.name(), injury.to_string());
         tracing::info!(fault = name, detail, "begins");
         recorder.fault_begins(&name, detail.as_str());
@@ -206,7 +227,21 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         tokio::time::sleep(rest).await;
     }
     tokio::time::sleep_until(end).await;
-    fault::check_all_run(cluster).await
+    check_all_run(cluster).await
+}
+
+/// The faults that a plan draws from.
+pub fn kinds(cluster: &Cluster, plan: &Plan) -> Vec<Fault> {
+    let single = Fault::SINGLE.into_iter().filter(|kind| is_possible(cluster, plan, *kind));
+    match plan.fault {
+        Fault::Mixed => single.collect(),
+        Fault::RegionMixed => Fault::REGIONAL.to_vec(),
+        Fault::Every => {
+            let regional = Fault::REGIONAL.into_iter().filter(|kind| kind.needs_regions());
+            single.chain(regional).chain([Fault::Overload]).collect()
+        }
+        one => vec![one],
+    }
 }
 
 /// Beside faults of regions, puts each clock near one end of its bound. A restart resets it.
@@ -226,7 +261,7 @@ fn is_possible(cluster: &Cluster, plan: &Plan, kind: Fault) -> bool {
         Fault::DiskFull => cluster.node(0).volume().is_some(),
         Fault::Clock => !plan.clock_error.is_zero(),
         // What the dead node held must find room elsewhere.
-        Fault::Replace => cluster.len() > 3,
+        Fault::Replace | Fault::Decommission => cluster.len() > 3,
         _ => true,
     }
 }

@@ -99,7 +99,8 @@ impl Server {
         let mut command = Command::new(self.bin.join(program));
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).current_dir("/");
         if let Some(user) = self.user {
-            command.uid(user);
+            // libpq would look for certificates in our home.
+            command.uid(user).env_remove("HOME");
         }
         let status = command.status().with_context(|| format!("cannot run {program}"))?;
         if !status.success() {

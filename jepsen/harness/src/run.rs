@@ -29,7 +29,7 @@ use crate::nemesis::{self, Fault, Plan};
 const VOLUME_MIB: u64 = 768;
 const DISK_FLOOR_MIB: u64 = 64;
 /// How wrong clocks may be where they are put wrong.
-const CLOCK_ERROR: Duration = Duration::from_millis(20);
+pub(crate) const CLOCK_ERROR: Duration = Duration::from_millis(20);
 /// When a node counts as dead where nodes are replaced.
 const DEAD_AFTER: &str = "10s";
 const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use jepsen_harness::cluster::{Cluster, ClusterConfig, Signal};
 use tokio_postgres::error::SqlState;
 
-use super::{node_command, on_own_cluster};
+use super::on_own_cluster;
 
 const NODES: usize = 6;
 /// How long the cluster may take for what a command began.
@@ -66,7 +66,7 @@ async fn drain(cluster: &mut Cluster, index: usize) -> Result<Duration> {
     let guest = cluster.connect(index).await?;
     guest.query_one("SELECT sum(n) FROM counted", &[]).await?;
     let begun = Instant::now();
-    node_command(cluster, index, &["drain"]).await?;
+    cluster.node_command(index, &["drain"]).await?;
     let took = begun.elapsed();
     let told = guest.simple_query("SELECT 1").await;
     ensure!(told.is_err() && guest.is_closed(), "a client of the node was not sent away: {told:?}");
@@ -87,10 +87,10 @@ async fn decommission(cluster: &mut Cluster, index: usize, is_alive: bool) -> Re
         cluster.node_mut(index).signal(Signal::Kill).await?;
     }
     let begun = Instant::now();
-    let said = node_command(cluster, 0, &["decommission", &id]).await?;
+    let said = cluster.node_command(0, &["decommission", &id]).await?;
     let took = begun.elapsed();
     ensure!(said.contains(&format!("n{id} is decommissioned")), "{said}");
-    let status = node_command(cluster, 0, &["status"]).await?;
+    let status = cluster.node_command(0, &["status"]).await?;
     let line = status.lines().find(|line| line.starts_with(&format!("{id} "))).context("the node is listed")?;
     ensure!(line.contains("decommissioned"), "{status}");
     let ranges = cluster.connect(0).await?.query("SHOW RANGES", &[]).await?;

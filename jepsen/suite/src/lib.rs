@@ -47,12 +47,11 @@ mod zones;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
-use jepsen_harness::cluster::{Cluster, ClusterConfig, child_command};
+use jepsen_harness::cluster::{Cluster, ClusterConfig};
 use jepsen_harness::pgbench::{self, Blow, Mode};
 use topology::parse_duration;
 
@@ -234,21 +233,6 @@ async fn until(what: &str, is_so: impl AsyncFn() -> Result<bool>) -> Result<Dura
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(begun.elapsed())
-}
-
-/// Runs `meridian` with nothing to read; returns what it prints.
-async fn meridian(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
-    let command = child_command(&cluster.config().binary).args(arguments).stdin(Stdio::null()).output();
-    let output = tokio::time::timeout(PATIENCE, command).await.context("the command does not end")??;
-    let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "meridian {arguments:?}: {said}{complained}");
-    Ok(said.into_owned())
-}
-
-/// `meridian node …`, asked of a node; returns what it prints.
-async fn node_command(cluster: &Cluster, asked: usize, arguments: &[&str]) -> Result<String> {
-    let host = format!("127.0.0.1:{}", cluster.node(asked).ports().rpc);
-    meridian(cluster, &[&["node"], arguments, &["--host", &host]].concat()).await
 }
 
 /// A short run on fresh tables.

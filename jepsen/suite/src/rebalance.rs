@@ -13,7 +13,7 @@ use jepsen_workloads::workload::bank::Bank;
 use jepsen_workloads::workload::{Load, Workload};
 use tokio_postgres::{Client, Row};
 
-use super::{node_command, on_own_cluster, until};
+use super::{on_own_cluster, until};
 
 /// Clients use the first nodes, which stay.
 const GATEWAYS: usize = 3;
@@ -78,7 +78,7 @@ async fn change_nodes(cluster: &mut Cluster) -> Result<String> {
         said += &format!("\n        n{id} killed: replaced after {took:.0?}");
     }
     let (id, begun) = (cluster.node(5).node_id().await?.to_string(), Instant::now());
-    node_command(cluster, 0, &["decommission", &id]).await?;
+    cluster.node_command(0, &["decommission", &id]).await?;
     Ok(format!("{said}\n        n{id} decommissioned in {:.0?}: {}", begun.elapsed(), balanced(&client, 4, 3).await?))
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use jepsen_harness::cluster::{Cluster, Signal};
 
-use super::{PATIENCE, meridian, node_command, on_own_cluster};
+use super::{PATIENCE, on_own_cluster};
 
 /// See the module.
 pub(super) async fn check() -> Result<String> {
@@ -35,7 +35,7 @@ async fn judge(cluster: &mut Cluster) -> Result<String> {
         cluster.wait_until_node_ready(index).await?;
     }
     cluster.learn_node_ids().await?;
-    node_command(cluster, 0, &["decommission", &lost[0], &lost[1]]).await?;
+    cluster.node_command(0, &["decommission", &lost[0], &lost[1]]).await?;
     cluster.wait_until_replicated(PATIENCE).await?;
     let whole = begun.elapsed();
     cluster.node_mut(0).signal(Signal::Kill).await?;
@@ -52,17 +52,17 @@ async fn recover(cluster: &mut Cluster) -> Result<()> {
     let apply = ["debug", "recover", "apply-plan", "--data", &data];
     refused(cluster, &collect, "another process uses it").await?;
     cluster.node_mut(0).signal(Signal::Terminate).await?;
-    meridian(cluster, &collect).await?;
-    let said = meridian(cluster, &["debug", "recover", "make-plan", &survey, "-o", &plan]).await?;
+    cluster.config().meridian(&collect).await?;
+    let said = cluster.config().meridian(&["debug", "recover", "make-plan", &survey, "-o", &plan]).await?;
     ensure!(said.matches("goes on from").count() == 4, "{said}");
     refused(cluster, &[&apply[..], &[&plan]].concat(), "nothing was changed").await?;
     refused(cluster, &[&apply[..], &[&survey, "--yes"]].concat(), "is no plan").await?;
-    meridian(cluster, &[&apply[..], &[&plan, "--yes"]].concat()).await?;
+    cluster.config().meridian(&[&apply[..], &[&plan, "--yes"]].concat()).await?;
     cluster.restart(0).await
 }
 
 async fn refused(cluster: &Cluster, arguments: &[&str], why: &str) -> Result<()> {
-    let result = meridian(cluster, arguments).await;
+    let result = cluster.config().meridian(arguments).await;
     ensure!(result.as_ref().is_err_and(|error| error.to_string().contains(why)), "expected `{why}`: {result:?}");
     Ok(())
 }

@@ -63,7 +63,7 @@ impl Target {
     /// # Errors
     /// When no server can be reached, or the log-in is refused.
     pub async fn connect(&mut self, on_message: impl Fn(AsyncMessage) + Send + 'static) -> Result<Client> {
-        let log_in = async |config: &Config, socket| config.connect_raw(socket, NoTls).await;
+        let log_in = |config: Config, socket: Box<dyn Socket>| async move { config.connect_raw(socket, NoTls).await };
         let (client, mut connection) = self.try_servers(log_in).await?;
         drop(Tasks::on(tokio::runtime::Handle::current()).spawn("sql connection", async move {
             // After an error the client's requests fail, which reports it.
@@ -79,7 +79,7 @@ impl Target {
     /// # Errors
     /// When no server can be reached, or the log-in is refused.
     pub async fn connect_raw(&mut self) -> Result<(Box<dyn Socket>, CancelToken)> {
-        let log_in = async |config: &Config, mut socket: Box<dyn Socket>| {
+        let log_in = |config: Config, mut socket: Box<dyn Socket>| async move {
             let token = config.connect_raw(&mut socket, NoTls).await?.0.cancel_token();
             Ok((socket, token))
         };
@@ -96,13 +96,13 @@ impl Target {
     }
 
     /// Tries each server. On a terminal it asks for a missing password.
-    async fn try_servers<T>(
+    async fn try_servers<T, F: Future<Output = Result<T, tokio_postgres::Error>>>(
         &mut self,
-        log_in: impl AsyncFn(&Config, Box<dyn Socket>) -> Result<T, tokio_postgres::Error>,
+        log_in: impl Fn(Config, Box<dyn Socket>) -> F,
     ) -> Result<T> {
         let mut untried = self.servers.len() - 1;
         loop {
-            let attempt = async { anyhow::Ok(log_in(&self.config, self.open().await?).await?) };
+            let attempt = async { anyhow::Ok(log_in(self.config.clone(), self.open().await?).await?) };
             match tokio::time::timeout(self.timeout, attempt).await.unwrap_or_else(|_| bail!("the node did not answer"))
             {
                 Ok(session) => return Ok(session),

@@ -135,6 +135,11 @@ impl Container {
         Ok(())
     }
 
+    /// REQUIRES: it has exited by itself.
+    pub fn forget_exit(&mut self) {
+        self.is_up = false;
+    }
+
     /// Whether it was ended by us, or never started.
     pub fn has_ended(&self) -> bool {
         !self.is_up

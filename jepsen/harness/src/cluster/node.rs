@@ -58,6 +58,8 @@ pub(super) struct NodeSpec {
     pub more: Vec<String>,
     /// More environment variables.
     pub environment: Vec<(String, String)>,
+    /// The secret for its fault hooks.
+    pub hooks_token: String,
     /// Size of a disk of its own, in mebibytes.
     pub volume_mib: Option<u64>,
 }
@@ -124,7 +126,6 @@ impl Node {
             &join.join(","),
             "--locality",
             locality,
-            "--insecure",
         ]
         .map(str::to_owned)
         .into();
@@ -137,12 +138,13 @@ impl Node {
     /// # Errors
     /// When the binary cannot be run.
     pub async fn start(&mut self) -> Result<()> {
+        // The memory is fixed, so that a node behaves alike on every machine.
+        let own = [("MERIDIAN_MEMORY_MIB", "4096"), ("MERIDIAN_FAULT_HOOKS_TOKEN", &self.spec.hooks_token)];
+        let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let launch = Launch {
             binary: self.spec.binary.clone(),
             arguments: self.arguments(),
-            // So that a node behaves alike on every machine.
-            environment: [&[("MERIDIAN_MEMORY_MIB".to_owned(), "4096".to_owned())], &self.spec.environment[..]]
-                .concat(),
+            environment: [&own, &self.spec.environment[..]].concat(),
             directory: self.spec.directory.clone(),
             log: self.log_path(),
         };
@@ -213,6 +215,14 @@ impl Node {
         self.spec.binary = binary.to_owned();
         if let Body::Process(process) = &mut self.body {
             process.forget_exit();
+        }
+    }
+
+    /// Lets it be started again. REQUIRES: it has exited by itself.
+    pub(super) fn forget_exit(&mut self) {
+        match &mut self.body {
+            Body::Process(process) => process.forget_exit(),
+            Body::Container(container) => container.forget_exit(),
         }
     }
 
@@ -299,8 +309,12 @@ impl Node {
         let ask = async {
             let mut socket =
                 tokio::net::TcpStream::connect((self.spec.site.ports.host, self.spec.site.ports.http)).await?;
+            let token = match target.starts_with("/faults/") {
+                true => format!("Authorization: Bearer {}\r\n", self.spec.hooks_token),
+                false => String::new(),
+            };
             let request = format!(
-                "{method} {target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                "{method} {target} HTTP/1.1\r\nHost: localhost\r\n{token}Content-Length: 0\r\nConnection: close\r\n\r\n"
             );
             socket.write_all(request.as_bytes()).await?;
             let mut answer = String::new();

@@ -1,6 +1,7 @@
 //! Connections to real processes.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_methods::async_methods;
@@ -19,6 +20,10 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
 pub struct ProcessDatabase {
     /// The addresses.
     pub addresses: Vec<SocketAddr>,
+    /// The database that clients open.
+    pub name: &'static str,
+    /// The certificates of a secure cluster.
+    pub certs_dir: Option<PathBuf>,
     /// An operation without an answer within this time counts as unknown.
     pub timeout: Duration,
 }
@@ -27,7 +32,12 @@ impl ProcessDatabase {
     /// The nodes of a cluster.
     pub fn of(cluster: &Cluster) -> Self {
         let addresses = (0..cluster.len()).map(|index| cluster.sql_address(index)).collect();
-        ProcessDatabase { addresses, timeout: TIMEOUT }
+        ProcessDatabase { certs_dir: cluster.config().certs_dir(), ..ProcessDatabase::at(addresses) }
+    }
+
+    /// Servers without TLS.
+    pub fn at(addresses: Vec<SocketAddr>) -> Self {
+        ProcessDatabase { addresses, name: "postgres", certs_dir: None, timeout: TIMEOUT }
     }
 }
 
@@ -44,7 +54,7 @@ impl Database for ProcessDatabase {
     }
 
     async fn connect(&self, node: usize) -> Result<Box<dyn Client>, Failure> {
-        let connect = cluster::connect_to(self.addresses[node]);
+        let connect = cluster::open(self.addresses[node], self.name, self.certs_dir.clone());
         match tokio::time::timeout(self.timeout, connect).await {
             Ok(Ok(client)) => Ok(Box::new(TextClient { client, timeout: self.timeout })),
             Ok(Err(error)) => Err(Failure { code: None, message: format!("{error:#}") }),

@@ -34,6 +34,8 @@ pub(super) struct Injury {
     cuts: Cuts,
     shape: &'static str,
     amount: Duration,
+    /// The ID that the first victim had when it was chosen.
+    victim_id: u64,
 }
 
 impl fmt::Display for Injury {
@@ -52,14 +54,33 @@ impl fmt::Display for Injury {
 }
 
 impl Injury {
-    pub fn choose(kind: Fault, cluster: &Cluster, victim: Option<usize>, random: &Random) -> Injury {
-        let nodes = cluster.len();
-        let victim = victim.unwrap_or_else(|| random.range(0, nodes as u64) as usize);
-        let config = cluster.config();
+    /// The `survivor` is no victim, nor is its region as a whole.
+    pub fn choose(
+        kind: Fault,
+        cluster: &Cluster,
+        victim: Option<usize>,
+        survivor: Option<usize>,
+        random: &Random,
+    ) -> Injury {
+        let (nodes, config) = (cluster.len(), cluster.config());
+        let mut victim = victim.unwrap_or_else(|| random.range(0, nodes as u64) as usize);
+        while survivor.is_some_and(|spared| {
+            spared == victim || (kind.needs_regions() && config.region_of(spared) == config.region_of(victim))
+        }) {
+            victim = random.range(0, nodes as u64) as usize;
+        }
+
         let region = Vec::from_iter((0..nodes).filter(|node| config.region_of(*node) == config.region_of(victim)));
         let others = Vec::from_iter((0..nodes).filter(|node| !region.contains(node)));
         let between = |(least, most): (u64, u64)| Duration::from_millis(random.range(least, most + 1));
-        let mut injury = Injury { kind, victims: vec![victim], cuts: Cuts::new(), shape: "", amount: Duration::ZERO };
+        let mut injury = Injury {
+            kind,
+            victims: vec![victim],
+            cuts: Cuts::new(),
+            shape: "",
+            amount: Duration::ZERO,
+            victim_id: cluster.node_id(victim),
+        };
         match kind {
             Fault::Kill => {
                 let minority = (nodes as u64 - 1) / 2;
@@ -83,6 +104,7 @@ impl Injury {
             Fault::Clock | Fault::Restart | Fault::NarrowLink => injury.victims = (0..nodes).collect(),
             _ => {}
         }
+        injury.victims.retain(|victim| Some(*victim) != survivor);
         injury
     }
 
@@ -159,6 +181,7 @@ impl Injury {
                     cluster.replace(*victim).await?;
                 }
             }
+            Fault::Decommission => cluster.decommission_and_replace(self.victims[0]).await?,
             Fault::Overload => super::overload::hold(cluster, plan.hold).await?,
             _ => tokio::time::sleep_until(end).await,
         }
@@ -183,7 +206,12 @@ impl Injury {
                 Fault::DiskFull => {
                     cluster.node(victim).volume().context("the node's disk is not limited")?.free()?;
                 }
-                Fault::Replace => cluster.wait_until_replicated(HEAL_TIMEOUT).await?,
+                Fault::Replace => {
+                    // The cluster must repair its ranges before anybody tells it that the node is gone.
+                    cluster.wait_until_replicated(HEAL_TIMEOUT).await?;
+                    cluster.node_command(victim, &["decommission", &self.victim_id.to_string()]).await?;
+                }
+                Fault::Decommission => cluster.wait_until_replicated(HEAL_TIMEOUT).await?,
                 _ => {}
             }
         }
@@ -207,7 +235,7 @@ async fn slow_down(cluster: &mut Cluster, victim: usize, delay: Duration) -> Res
 }
 
 /// Every process still runs: none panicked or was aborted by itself.
-pub(super) async fn check_all_run(cluster: &mut Cluster) -> Result<()> {
+pub(crate) async fn check_all_run(cluster: &mut Cluster) -> Result<()> {
     for index in 0..cluster.len() {
         let node = cluster.node_mut(index);
         if !node.is_running().await {
