@@ -32,3 +32,5 @@ SELECT sum(r * g), sum(c) FROM (SELECT g, rank() OVER w AS r, count(*) OVER w AS
 SELECT twice(k), sum(twice(id)), count(*) FILTER (WHERE twice(id) > 9) FROM $t GROUP BY k ORDER BY 1
 SELECT DISTINCT CASE WHEN day > NULL::date THEN r ELSE 0.1::float4 END FROM $t
 SELECT 1 - f, r * k, big / nullif(f, 0), r + f, id FROM $t ORDER BY 1, 2, 3, 4, 5
+SELECT id, f, r FROM $t ORDER BY f DESC, r, id
+SELECT id, -f, -r FROM $t ORDER BY 3 NULLS FIRST, 2, 1 LIMIT 290

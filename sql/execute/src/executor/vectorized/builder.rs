@@ -17,7 +17,7 @@ use sql_plan::physical::{BatchForm, PhysicalNode, PhysicalPlan};
 use sql_types::PgType;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::expressions::{Expressions, ordered_type};
+use super::expressions::{Expressions, ordered_type, sortable};
 use super::fragment::{Fragment, positions};
 use super::grouping::{self, Grouping};
 use super::leaves::{Arguments, Leaves, builder_for};
@@ -207,8 +207,8 @@ impl<'a, 'p> Builder<'a, 'p> {
         let wanted = self.run.row_count(wanted).map_err(to_datafusion)?;
         let wanted = wanted.filter(|rows| (1..TOP_ROWS_MAX).contains(rows) && Shortcut::TopNSort.is_taken());
 
-        let values = Vec::from_iter(keys.iter().map(|key| unpadded(&self.expressions.reference(key.column))));
-        let are_exact = Vec::from_iter(values.iter().map(|value| ordered_type(value, &input.schema()).is_some()));
+        let sortable = |key: &SortKey| sortable(&self.expressions.reference(key.column), &input.schema());
+        let (values, are_exact): (Vec<_>, Vec<_>) = keys.iter().map(sortable).unzip();
         let (input, ids) = self.with_keys(input, &values, &are_exact)?;
 
         let mut order = Vec::new();

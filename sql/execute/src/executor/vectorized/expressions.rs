@@ -7,10 +7,11 @@ use datafusion::error::Result;
 use datafusion::logical_expr::ScalarUDF;
 use datafusion::physical_expr::expressions::col;
 use datafusion::physical_expr::{PhysicalExprRef, ScalarFunctionExpr};
-use sql_bind::tree::{ColumnId, Expr};
+use sql_bind::tree::{ColumnId, Expr, Op};
 use sql_plan::arrow_type::{data_type, has_exact_equality, has_exact_order};
-use sql_types::{PgType, Type};
+use sql_types::{BinaryOperator, CastContext, Datum, PgType, Type};
 
+use crate::columns::unpadded;
 use crate::engine::to_datafusion;
 use crate::executor::Execution;
 use crate::executor::flow::Placement;
@@ -81,6 +82,22 @@ pub(super) fn ordered_type(expr: &Expr, schema: &Schema) -> Option<DataType> {
         }
         _ => Some(expr.ty.base.into()).filter(has_exact_order).map(|ty| data_type(&ty)),
     }
+}
+
+/// An expression that sorts like `value`, and whether Arrow orders its results as PostgreSQL does.
+pub(super) fn sortable(value: &Expr, schema: &Schema) -> (Expr, bool) {
+    let double = match value.ty.base {
+        PgType::Float8 => value.clone(),
+        PgType::Float4 => Expr::new(Op::Cast(CastContext::Explicit), vec![value.clone()], PgType::Float8),
+        _ => {
+            let value = unpadded(value);
+            let is_exact = ordered_type(&value, schema).is_some();
+            return (value, is_exact);
+        }
+    };
+    // Arrow orders zeros and NaNs by their signs. Adding zero turns -0 into 0, and a computed NaN has no sign.
+    let zero = Expr::constant(Datum::Float8(0.0), PgType::Float8);
+    (Expr::new(Op::Arithmetic(BinaryOperator::Add), vec![double, zero], PgType::Float8), true)
 }
 
 /// Whether equal values of an expression are identical in Arrow.
