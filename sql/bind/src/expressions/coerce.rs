@@ -58,8 +58,8 @@ impl ExprBuilder<'_> {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
                 Ok(Expr::constant(value, expr.ty))
             }
-            // A costly call fails only if a row reaches it.
-            Err(_) if self.unreached > 0 || is_costly => Ok(expr),
+            // A costly call fails only if a row reaches it. So does a distance, as in all releases.
+            Err(_) if self.unreached > 0 || is_costly || is_call_on_vectors(&expr) => Ok(expr),
             Err(error) => Err(error),
         }
     }
@@ -302,4 +302,8 @@ fn is_short_call(expr: &Expr) -> bool {
         && !expr.traits.has(Traits::UNBOUNDED)
         && expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum::<usize>() <= ARGUMENT_BYTES_MAX
         && !expr.reads_settings()
+}
+
+fn is_call_on_vectors(expr: &Expr) -> bool {
+    matches!(expr.op, Op::Call(_)) && expr.args.iter().any(|arg| arg.ty.base == PgType::PgVector)
 }
