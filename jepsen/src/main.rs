@@ -40,6 +40,8 @@ enum Command {
     Suite(jepsen_suite::SuiteArguments),
     /// Run sqllogictest files on a running Meridian or PostgreSQL server.
     Corpus(jepsen_suite::corpus::CorpusArguments),
+    /// Run the SQL corpus of each earlier release on a fresh node.
+    Released,
     /// Run random statements and programs on a fresh cluster and on PostgreSQL, and print the shortest whose answers differ.
     Differential(jepsen_suite::differential::DifferentialArguments),
     /// Run random programs, the corpus and the simulator with shortcuts off, forced and mixed.
@@ -159,6 +161,7 @@ async fn obey(command: Command) -> Result<()> {
         Command::Mutants(arguments) => jepsen_sim::mutants::run(&arguments).await,
         Command::Suite(arguments) => jepsen_suite::run(&arguments).await,
         Command::Corpus(arguments) => jepsen_suite::corpus::run_files(&arguments).await,
+        Command::Released => jepsen_suite::corpus::released::run().await,
         Command::Differential(arguments) => jepsen_suite::differential::run(&arguments).await,
         Command::Mixtures(arguments) => {
             jepsen_suite::mixtures::run(&arguments, &jepsen_sim::mutants::shortcut_mutants()).await

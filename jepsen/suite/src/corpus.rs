@@ -4,6 +4,8 @@
 //! A record that Meridian does not answer so is marked `onlyif postgresql`, below a comment that says why, and is counted.
 //! Files named `pg18-*.slt` are verified on PostgreSQL 18, and the others on 15.
 
+pub mod released;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -114,28 +116,40 @@ async fn run_file(
     file: &Path,
     mut fails: impl FnMut(String),
 ) -> Result<usize> {
-    connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
-    let mut session = FileSession::connect(server, port, database).await?;
+    let mut session = FileSession::in_new_database(server, port, database).await?;
     disabled.iter().for_each(|shortcut| session.note_disabled(*shortcut));
-
-    let mut count = 0;
-    for record in sqllogictest::parse_file(file)? {
-        if let Record::Statement { conditions, .. } | Record::Query { conditions, .. } = &record {
-            let is_meant = |condition: &Condition| match condition {
-                Condition::OnlyIf { label } => label == server,
-                Condition::SkipIf { label } => label != server,
-            };
-            count += usize::from(conditions.iter().all(is_meant));
-        }
-        if let Some(failure) = session.run(record).await {
-            fails(failure);
-        }
-    }
+    let count = run_records(&mut session, server, sqllogictest::parse_file(file)?, &mut fails).await;
 
     if server == "meridian" {
         check_tables(&session.client).await?.iter().for_each(|problem| fails(format!("{}: {problem}", file.display())));
     }
     Ok(count)
+}
+
+/// Reports each record that fails. Returns how many are meant for the server.
+async fn run_records(
+    session: &mut FileSession,
+    server: &str,
+    records: Vec<Record<DefaultColumnType>>,
+    mut fails: impl FnMut(String),
+) -> usize {
+    let mut count = 0;
+    for record in records {
+        if let Record::Statement { conditions, .. } | Record::Query { conditions, .. } = &record {
+            count += usize::from(is_meant_for(server, conditions));
+        }
+        if let Some(failure) = session.run(record).await {
+            fails(failure);
+        }
+    }
+    count
+}
+
+fn is_meant_for(server: &str, conditions: &[Condition]) -> bool {
+    conditions.iter().all(|condition| match condition {
+        Condition::OnlyIf { label } => label == server,
+        Condition::SkipIf { label } => label != server,
+    })
 }
 
 type Connector = Box<dyn FnMut() -> std::future::Ready<Result<Connection, QueryError>> + Send>;
@@ -147,6 +161,11 @@ pub(crate) struct FileSession {
 }
 
 impl FileSession {
+    async fn in_new_database(server: &str, port: u16, database: &str) -> Result<Self> {
+        connect(port).await?.batch_execute(&format!("CREATE DATABASE {database}")).await?;
+        Self::connect(server, port, database).await
+    }
+
     pub async fn connect(server: &str, port: u16, database: &str) -> Result<Self> {
         let client = Arc::new(connect_to_database(([127, 0, 0, 1], port).into(), database).await?);
         client.batch_execute("SET TimeZone = 'UTC'").await?;
