@@ -37,6 +37,8 @@ impl ExprBuilder<'_> {
             {
                 false
             }
+            // As in all releases, a distance and the operations on it fail only if a row reaches them.
+            Op::Call(function) if function.is_cheap() && expr.args.iter().any(is_vector) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
@@ -58,8 +60,8 @@ impl ExprBuilder<'_> {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
                 Ok(Expr::constant(value, expr.ty))
             }
-            // A costly call fails only if a row reaches it. So does a distance, as in all releases.
-            Err(_) if self.unreached > 0 || is_costly || is_call_on_vectors(&expr) => Ok(expr),
+            // A costly call fails only if a row reaches it.
+            Err(_) if self.unreached > 0 || is_costly => Ok(expr),
             Err(error) => Err(error),
         }
     }
@@ -304,6 +306,6 @@ fn is_short_call(expr: &Expr) -> bool {
         && !expr.reads_settings()
 }
 
-fn is_call_on_vectors(expr: &Expr) -> bool {
-    matches!(expr.op, Op::Call(_)) && expr.args.iter().any(|arg| arg.ty.base == PgType::PgVector)
+fn is_vector(expr: &Expr) -> bool {
+    expr.ty.base == PgType::PgVector
 }
