@@ -121,7 +121,9 @@ fn may_compute_early(search: &Search<'_>, key: &OrderKey, value: &Expr) -> bool 
     let has_one_length =
         |ty: Type| ty.typmod >= 0 && matches!(ty.base, PgType::PgVector | PgType::HalfVector | PgType::Bit);
     // The distance to vectors of one length fails for all rows or for none.
-    (key.is_approximate && !value.uses(|id| !has_one_length(search.context.ty(id)))) || !may_fail(value)
+    let is_uniform = !value.uses(|id| !has_one_length(search.context.ty(id)))
+        && value.args.iter().all(|operand| !operand.uses(|_| true) || !may_fail(operand));
+    (key.is_approximate && is_uniform) || !may_fail(value)
 }
 
 /// The leading keys that can be computed from the union's columns: for any row, or for those in a vector index.
