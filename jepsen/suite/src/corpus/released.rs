@@ -1,8 +1,7 @@
 //! Runs the corpus of each earlier release, taken from the repository's history, on the current build.
 //!
-//! A statement that a release refused may work now. Every other record must pass unchanged.
-
-use std::collections::HashSet;
+//! Statements that a release refused as unsupported (0A000) are left out, and so are those in `jepsen/lifted-refusals.sql`.
+//! Every other record must pass unchanged.
 
 use anyhow::{Context, Result, ensure};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
@@ -17,30 +16,32 @@ const RELEASES: [&str; 2] = ["c0ba208c", "3652390e"];
 
 const CORPUS: &str = "sql/tests/corpus";
 
-type Records = Vec<Record<DefaultColumnType>>;
-
 /// `jepsen released`
 ///
 /// # Errors
 /// When a record fails, or the history lacks a release.
 pub async fn run() -> Result<()> {
+    let lifted = std::fs::read_to_string(data_path("lifted-refusals.sql"))?;
+    let lifted = Vec::from_iter(lifted.lines());
+
+    let mut failures = 0;
     for release in RELEASES {
         let start = async |config| Cluster::start(ClusterConfig { nodes: 1, ..config }).await;
-        on_own_cluster("released", start, async |cluster| run_release(release, cluster.node(0).ports().sql).await)
-            .await?;
+        let run = async |cluster: &mut Cluster| run_release(release, cluster.node(0).ports().sql, &lifted).await;
+        failures += on_own_cluster("released", start, run).await?;
     }
+    ensure!(failures == 0, "{failures} records fail");
     Ok(())
 }
 
-async fn run_release(release: &str, port: u16) -> Result<()> {
-    let (mut count, mut lifted, mut failures) = (0, 0, 0);
+/// Prints the records that fail, and counts them.
+async fn run_release(release: &str, port: u16, lifted: &[&str]) -> Result<usize> {
+    let (mut count, mut left_out, mut failures) = (0, 0, 0);
     let files = git(&["ls-tree", "-r", "--name-only", release, CORPUS]).await?;
     for (number, file) in files.lines().enumerate() {
         let name = format!("{release}:{file}");
         let mut records = sqllogictest::parse_with_name(&git(&["show", &name]).await?, name.as_str())?;
-        let current = data_path("..").join(file);
-        let current = if current.exists() { sqllogictest::parse_file(current)? } else { Vec::new() };
-        lifted += replace_lifted_refusals(&mut records, current);
+        left_out += replace_refusals(&mut records, lifted);
 
         let report = |error| {
             println!("{error}");
@@ -51,33 +52,28 @@ async fn run_release(release: &str, port: u16) -> Result<()> {
     }
 
     ensure!(count > 0, "{release} has no corpus");
-    ensure!(failures == 0, "{failures} records of {release} fail");
-    println!("{release}: {} records pass; {lifted} refusals are no longer expected", count - lifted);
-    Ok(())
+    println!(
+        "{release}: {} records pass, {failures} fail, and {left_out} refusals are left out",
+        count - left_out - failures
+    );
+    Ok(failures)
 }
 
-/// Replaces the refused statements that the current file no longer expects to fail, and counts them. A statement that
-/// now works would change the tables for later records. Its replacement fails, and so aborts a transaction as before.
-fn replace_lifted_refusals(records: &mut Records, mut current: Records) -> usize {
-    let still_refused: HashSet<String> = current.iter_mut().filter_map(refusal).map(|(sql, _)| sql.clone()).collect();
-
+/// Replaces the refused statements that may work now, and counts them. Such a statement would change the tables for later
+/// records. Its replacement fails, and so aborts a transaction as before.
+fn replace_refusals(records: &mut [Record<DefaultColumnType>], lifted: &[&str]) -> usize {
     let mut count = 0;
-    for (sql, error) in records.iter_mut().filter_map(refusal).filter(|(sql, _)| !still_refused.contains(*sql)) {
-        (*sql, *error) = ("SELECT 1 / 0".to_owned(), ExpectedError::Empty);
-        count += 1;
+    for record in records {
+        if let Record::Statement { conditions, sql, expected: StatementExpect::Error(error), .. }
+        | Record::Query { conditions, sql, expected: QueryExpect::Error(error), .. } = record
+            && is_meant_for("meridian", conditions)
+            && (matches!(&*error, ExpectedError::SqlState(code) if code == "0A000") || lifted.contains(&sql.as_str()))
+        {
+            (*sql, *error) = ("SELECT 1 / 0".to_owned(), ExpectedError::Empty);
+            count += 1;
+        }
     }
     count
-}
-
-/// The statement and error of a record that expects Meridian to fail.
-fn refusal(record: &mut Record<DefaultColumnType>) -> Option<(&mut String, &mut ExpectedError)> {
-    match record {
-        Record::Statement { conditions, sql, expected: StatementExpect::Error(error), .. }
-        | Record::Query { conditions, sql, expected: QueryExpect::Error(error), .. } => {
-            is_meant_for("meridian", conditions).then_some((sql, error))
-        }
-        _ => None,
-    }
 }
 
 async fn git(arguments: &[&str]) -> Result<String> {
@@ -94,15 +90,31 @@ mod tests {
 
     #[test]
     fn only_lifted_refusals_are_replaced() {
-        let parse = |text| sqllogictest::parse::<DefaultColumnType>(text).unwrap();
-        let mut records = parse("statement error\nlifted\n\nstatement error\nrefused\n\nstatement ok\nworked\n");
-        let current = parse("onlyif postgresql\nstatement error\nlifted\n\nstatement error\nrefused\n");
+        let records = [
+            ("error (0A000)", "unsupported"),
+            ("error (42601)", "listed"),
+            ("error (23505)", "wrong"),
+            ("ok", "listed"),
+        ];
+        let text = records
+            .map(|(outcome, sql)| {
+                format!(
+                    "statement {outcome}
+{sql}
+"
+                )
+            })
+            .join(
+                "
+",
+            );
+        let mut records = sqllogictest::parse(&text).unwrap();
 
-        assert_eq!(replace_lifted_refusals(&mut records, current), 1);
+        assert_eq!(replace_refusals(&mut records, &["listed"]), 2);
         let statements = records.iter().filter_map(|record| match record {
             Record::Statement { sql, .. } => Some(sql.as_str()),
             _ => None,
         });
-        assert_eq!(Vec::from_iter(statements), ["SELECT 1 / 0", "refused", "worked"]);
+        assert_eq!(Vec::from_iter(statements), ["SELECT 1 / 0", "SELECT 1 / 0", "wrong", "listed"]);
     }
 }
