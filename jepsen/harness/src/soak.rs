@@ -170,6 +170,10 @@ async fn soak(arguments: &SoakArguments, seed: u64, directory: &Path, checks: &m
     checks.report("subscriber", subscriber.compare(&patient).await);
 
     let chains = backups.chains().await;
+    checks.report(
+        "nodes",
+        nemesis::check_all_run(&mut cluster).await.map(|()| "none has crashed or panicked".to_owned()),
+    );
     drop((cluster, subscriber));
     checks.report("restores", async { backups::restore(directory, &chains?).await }.await);
     Ok(())

@@ -76,7 +76,7 @@ impl Cluster {
     /// Decommissions a live node, waits for its process to end, and starts a new node in its place.
     ///
     /// # Errors
-    /// When the command fails, or the process goes on.
+    /// When the command fails, or the process goes on or fails.
     pub async fn decommission_and_replace(&mut self, index: usize) -> Result<()> {
         let id = self.node_id(index).to_string();
         self.node_command((index + 1) % self.len(), &["decommission", &id]).await?;
@@ -90,6 +90,7 @@ impl Cluster {
         tokio::time::timeout(COMMAND_TIMEOUT, exit)
             .await
             .with_context(|| format!("n{id} goes on after it has left"))?;
+        ensure!(node.has_succeeded().await, "n{id} has failed while it left:\n{}", node.log_tail());
         node.forget_exit();
         self.replace(index).await
     }

@@ -140,6 +140,14 @@ impl Container {
         self.is_up = false;
     }
 
+    /// Whether it has exited with status 0.
+    pub async fn has_succeeded(&self) -> bool {
+        match &self.container {
+            Some(container) => matches!(container.exit_code().await, Ok(Some(0))),
+            None => false,
+        }
+    }
+
     /// Whether it was ended by us, or never started.
     pub fn has_ended(&self) -> bool {
         !self.is_up

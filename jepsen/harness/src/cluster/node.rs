@@ -218,6 +218,14 @@ impl Node {
         }
     }
 
+    /// Whether it has exited by itself with status 0.
+    pub(super) async fn has_succeeded(&mut self) -> bool {
+        match &mut self.body {
+            Body::Process(process) => process.has_succeeded(),
+            Body::Container(container) => container.has_succeeded().await,
+        }
+    }
+
     /// Lets it be started again. REQUIRES: it has exited by itself.
     pub(super) fn forget_exit(&mut self) {
         match &mut self.body {

@@ -70,6 +70,11 @@ impl Process {
         }
     }
 
+    /// Whether it has exited by itself with status 0.
+    pub fn has_succeeded(&mut self) -> bool {
+        self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(Some(status)) if status.success()))
+    }
+
     /// Its ID, while it runs.
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)

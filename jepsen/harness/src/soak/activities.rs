@@ -16,6 +16,9 @@ use tokio::time::{Instant, sleep};
 use super::tables::{self, EXPIRING};
 use crate::database::ProcessDatabase;
 
+const TPCC: &str = "TPC-C";
+const VECTORS: &str = "vector batches";
+
 const SIZE: Size = Size { warehouses: 3, items: 10_000, customers: 300 };
 const TERMINALS: usize = 6;
 const TERMINAL_PAUSE: Duration = Duration::from_millis(200);
@@ -61,10 +64,27 @@ pub(super) struct Activities {
     tally: Mutex<Tally>,
 }
 
+/// What the activities have met in a period.
+#[derive(Default)]
+pub(super) struct Period {
+    /// Of TPC-C's transactions.
+    pub latencies: Vec<Duration>,
+    succeeded: BTreeSet<&'static str>,
+    /// The first error that only a fault explains, which a conflict is not.
+    outage: Option<String>,
+}
+
+impl Period {
+    /// What is wrong with it, if no fault was held. A schema change can outlast the period.
+    pub fn problem(&self) -> Option<String> {
+        let stalled = [TPCC, VECTORS].into_iter().find(|activity| !self.succeeded.contains(activity));
+        self.outage.clone().or(stalled.map(|activity| format!("{activity}: no success")))
+    }
+}
+
 #[derive(Default)]
 struct Tally {
-    /// Of TPC-C's transactions, since they were last taken.
-    latencies: Vec<Duration>,
+    period: Period,
     /// By activity.
     successes: BTreeMap<&'static str, u64>,
     completed_changes: BTreeSet<&'static str>,
@@ -92,9 +112,9 @@ impl Activities {
         tokio::join!(terminals, self.change_schemas(end), self.use_embeddings(end));
     }
 
-    /// The latencies of TPC-C's transactions since the last call.
-    pub fn take_latencies(&self) -> Vec<Duration> {
-        std::mem::take(&mut self.tally().latencies)
+    /// The period since the last call.
+    pub fn take_period(&self) -> Period {
+        std::mem::take(&mut self.tally().period)
     }
 
     /// Waits until the schema changes have ended, and row TTL has deleted all that will ever expire.
@@ -131,12 +151,12 @@ impl Activities {
                     match terminal.transact(&mut session).await {
                         Err(failure) if failure.is_fatal() => return Err(failure),
                         Err(failure) => {
-                            self.record("TPC-C", Err(failure));
+                            self.record(TPCC, Err(failure));
                             session.execute("ROLLBACK").await?;
                         }
                         Ok(()) => {
-                            self.record("TPC-C", Ok(()));
-                            self.tally().latencies.push(start.elapsed());
+                            self.record(TPCC, Ok(()));
+                            self.tally().period.latencies.push(start.elapsed());
                         }
                     }
                     sleep(TERMINAL_PAUSE).await;
@@ -144,7 +164,7 @@ impl Activities {
                 Ok(())
             };
             match session.await {
-                Err(failure) if Instant::now() < end => self.record("TPC-C", Err(failure)),
+                Err(failure) if Instant::now() < end => self.record(TPCC, Err(failure)),
                 _ => return,
             }
             sleep(TERMINAL_PAUSE).await;
@@ -174,7 +194,7 @@ impl Activities {
 
     async fn use_embeddings(&self, end: Instant) {
         while Instant::now() < end {
-            self.record("vector batches", self.run_on_any_node(&self.database, &[USE_EMBEDDINGS]).await);
+            self.record(VECTORS, self.run_on_any_node(&self.database, &[USE_EMBEDDINGS]).await);
             sleep(VECTOR_PAUSE).await;
         }
     }
@@ -189,13 +209,19 @@ impl Activities {
 
     fn record(&self, activity: &'static str, result: Result<(), Failure>) {
         let mut tally = self.tally();
-        let Err(failure) = result else { return *tally.successes.entry(activity).or_default() += 1 };
+        let Err(failure) = result else {
+            tally.period.succeeded.insert(activity);
+            return *tally.successes.entry(activity).or_default() += 1;
+        };
 
         // Connections, conflicts, resources, locks, interruptions and storage.
         let code = failure.code.as_deref().unwrap_or("connection");
         if !["connection", "08", "40", "53", "55P03", "57", "58"].iter().any(|class| code.starts_with(class)) {
             tracing::error!(activity, %failure, "no fault explains this");
             tally.unexplained.push(format!("{activity}: {failure}"));
+        }
+        if !code.starts_with("40") && code != "55P03" {
+            tally.period.outage.get_or_insert_with(|| format!("{activity}: {failure}"));
         }
         *tally.failures.entry(code.to_owned()).or_default() += 1;
     }

@@ -136,7 +136,7 @@ impl Backups {
 /// Restores each chain into a new cluster, and compares and checks its tables.
 pub(super) async fn restore(directory: &Path, chains: &[Chain]) -> Result<String> {
     let config = ClusterConfig::in_directory(directory.join("restored"))?;
-    let cluster =
+    let mut cluster =
         Cluster::start(ClusterConfig { is_secure: true, arguments: vec![directory_flag(directory)], ..config }).await?;
     let administrator = ProcessDatabase { timeout: LONG_TIMEOUT, ..ProcessDatabase::of(&cluster) };
     let restored = ProcessDatabase { name: DATABASE, ..administrator.clone() };
@@ -157,6 +157,7 @@ pub(super) async fn restore(directory: &Path, chains: &[Chain]) -> Result<String
         };
         check.await.with_context(|| format!("{subdirectory} at {time}"))?;
     }
+    crate::nemesis::check_all_run(&mut cluster).await?;
     let backups: usize = chains.iter().map(|chain| chain.backups).sum();
     Ok(format!("{} chains of {backups} backups gave {rows} equal rows", chains.len()))
 }

@@ -41,6 +41,8 @@ pub(super) struct Calm {
     figures: [f64; FIGURES.len()],
     /// The most memory that the survivor has had since its start.
     peak_mib: f64,
+    /// How the load has failed.
+    problem: Option<String>,
 }
 
 impl Calm {
@@ -49,7 +51,7 @@ impl Calm {
         let process = format!("/proc/{}", cluster.node(SURVIVOR).id().context("the first node has ended")?);
         let process = Path::new(&process);
         sleep_until(Instant::now() + end.saturating_duration_since(Instant::now()) / 2).await;
-        activities.take_latencies();
+        activities.take_period();
 
         let mut samples = Vec::new();
         while Instant::now() < end {
@@ -64,7 +66,8 @@ impl Calm {
             sleep(SAMPLE_INTERVAL).await;
         }
 
-        let latencies = Vec::from_iter(activities.take_latencies().iter().map(|latency| latency.as_secs_f64() * 1e3));
+        let period = activities.take_period();
+        let latencies = Vec::from_iter(period.latencies.iter().map(|latency| latency.as_secs_f64() * 1e3));
         ensure!(!samples.is_empty(), "the faults have left no time for a calm; use a longer --time");
         ensure!(!latencies.is_empty(), "no transaction has committed while no fault was held");
         let [memory, descriptors, threads, files, stored] =
@@ -73,7 +76,7 @@ impl Calm {
 
         let figures = [memory, descriptors, threads, files, stored, median, high];
         tracing::info!(?figures, "a calm has ended");
-        Ok(Calm { figures, peak_mib: status_mib(process, "VmHWM:")? })
+        Ok(Calm { figures, peak_mib: status_mib(process, "VmHWM:")?, problem: period.problem() })
     }
 }
 
@@ -87,6 +90,9 @@ pub(super) fn check(calms: &[Calm]) -> Result<String> {
         grown.extend((last.figures[at] > factor * middle.figures[at] + slack).then_some(*name));
     }
 
+    if let Some(problem) = calms.iter().find_map(|calm| calm.problem.as_ref()) {
+        anyhow::bail!("while no fault was held, {problem}");
+    }
     ensure!(grown.is_empty(), "these have grown: {}", grown.join(", "));
     Ok(format!("none; the first node, sized for {MEMORY_MIB} MiB, has used at most {:.0}", last.peak_mib))
 }
@@ -118,7 +124,8 @@ mod tests {
 
     #[test]
     fn growth_counts_from_the_middle_of_the_run() {
-        let calm = |memory| Calm { figures: [memory, 100.0, 20.0, 50.0, 300.0, 80.0, 200.0], peak_mib: memory };
+        let calm =
+            |memory| Calm { figures: [memory, 100.0, 20.0, 50.0, 300.0, 80.0, 200.0], peak_mib: memory, problem: None };
         assert!(check(&[100.0, 400.0, 450.0].map(calm)).is_ok());
         assert!(check(&[100.0, 400.0, 600.0].map(calm)).is_err());
     }
