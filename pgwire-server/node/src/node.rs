@@ -351,7 +351,7 @@ impl StartingNode {
             wal: WalOptions { cache_bytes: memory.memtable, ..WalOptions::default() },
             locality: self.options.locality,
             address: self.rpc_address.clone(),
-            sql_address: sql_addr.to_string(),
+            sql_address: published_sql_address(sql_addr, &self.rpc_address),
             version: crate::version::BUILD.to_owned(),
             begin,
             waiting,
@@ -566,5 +566,24 @@ impl RunningNode {
         self.transport.close();
         self.raft_tasks.stop().await;
         Ok(stopped?)
+    }
+}
+
+/// A node that listens for clients on all interfaces is listed under the host that it advertises to other nodes.
+fn published_sql_address(listening: SocketAddr, rpc_address: &str) -> String {
+    match rpc_address.rsplit_once(':') {
+        Some((host, _)) if listening.ip().is_unspecified() => format!("{host}:{}", listening.port()),
+        _ => listening.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_wildcard_address_is_published_with_the_advertised_host() {
+        let published = |listening: &str, rpc| super::published_sql_address(listening.parse().unwrap(), rpc);
+        assert_eq!(published("0.0.0.0:7432", "node2:7433"), "node2:7432");
+        assert_eq!(published("[::]:7432", "[fd00::2]:7433"), "[fd00::2]:7432");
+        assert_eq!(published("10.0.0.2:7432", "node2:7433"), "10.0.0.2:7432");
     }
 }
