@@ -4,13 +4,15 @@ name: meridian
 x-node: &node
   image: meridian
   pull_policy: never
-  restart: unless-stopped
+  # A decommissioned node exits with status 0, and stays down.
+  restart: on-failure
   # --drain-grace, and time to transfer the leases.
   stop_grace_period: 40s
   # A node sizes its caches from this limit.
   mem_limit: 2g
   ulimits:
-    nofile: 65536
+    # At most the hard limit of an engine that cannot raise its own.
+    nofile: ${MERIDIAN_OPEN_FILES:-65536}
 
 services:
   node1:

@@ -64,10 +64,19 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: meridian}
+      topologySpreadConstraints:
+        # DoNotSchedule would keep the pods off hosts without a zone label.
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: meridian}
       containers:
         - name: meridian
           # Replace this with the image that you have pushed.
           image: registry.invalid/meridian:VERSION
+          # Adds --locality if the pod has a region or a zone.
+          command: [sh, -c, 'tiers="${REGION:+,region=$REGION}${ZONE:+,zone=$ZONE}"; exec meridian "$@" ${tiers:+--locality="${tiers#,}"}', sh]
           args:
             - start
             - --data=/var/lib/meridian/data
@@ -82,6 +91,13 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            # Kubernetes 1.35 and later copy these labels from the pod's host.
+            - name: REGION
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}
+            - name: ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
           ports:
             - {name: sql, containerPort: 7432}
             - {name: rpc, containerPort: 7433}

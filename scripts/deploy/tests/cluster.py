@@ -1,6 +1,7 @@
 """A secure cluster behind HAProxy, started from the deployment files with loopback addresses and temporary paths."""
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -15,6 +16,7 @@ import yaml
 
 DEPLOY = Path(__file__).resolve().parent.parent
 NODES = range(3)
+KUBERNETES_NODE = 2
 STOP_SECONDS = 40
 
 
@@ -86,7 +88,8 @@ class Cluster:
             "--data": data,
         }
         kept = [argument for argument in command_lines()[node] if argument.split("=")[0] not in local]
-        self.spawn(f"node{node}", [self.binary, *kept, *(f"{flag}={value}" for flag, value in local.items())])
+        program = kubernetes_container()["command"] if node == KUBERNETES_NODE else [self.binary]
+        self.spawn(f"node{node}", [*program, *kept, *(f"{flag}={value}" for flag, value in local.items())])
 
     def stop_node(self, node: int) -> None:
         process = self.processes[f"node{node}"]
@@ -94,8 +97,9 @@ class Cluster:
         assert process.wait(STOP_SECONDS) == 0
 
     def spawn(self, name: str, command: list[str]) -> None:
+        pod = {"PATH": f"{Path(self.binary).parent}:{os.environ['PATH']}", "REGION": "eu", "ZONE": "eu-1a"}
         with (self.home / f"{name}.log").open("ab") as log:
-            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
+            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | pod)
 
     def close(self) -> None:
         for process in self.processes.values():

@@ -100,6 +100,9 @@ def check_references(cluster: Cluster) -> None:
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         assert cluster.get(2, kubernetes_container()[probe]["httpGet"]["path"]), probe
 
+    with cluster.connect() as connection:
+        assert any("region=eu,zone=eu-1a" in node for node in connection.execute("SHOW NODES")), "the pod has no locality"
+
     # The reference also has the labelled series that a healthy node lacks.
     reference = subprocess.check_output([cluster.binary, "debug", "reference", "metrics"], text=True)
     metrics = cluster.get(0, "/metrics") + reference
