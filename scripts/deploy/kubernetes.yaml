@@ -75,8 +75,15 @@ spec:
         - name: meridian
           # Replace this with the image that you have pushed.
           image: registry.invalid/meridian:VERSION
-          # Adds --locality if the pod has a region or a zone.
-          command: [sh, -c, 'tiers="${REGION:+,region=$REGION}${ZONE:+,zone=$ZONE}"; exec meridian "$@" ${tiers:+--locality="${tiers#,}"}', sh]
+          # Adds --locality if the pod has a region or a zone, unless the arguments have one.
+          command:
+            - sh
+            - -c
+            - |
+              tiers="${REGION:+,region=$REGION}${ZONE:+,zone=$ZONE}"
+              case " $*" in *" --locality"*) tiers= ;; esac
+              exec meridian "$@" ${tiers:+--locality="${tiers#,}"}
+            - sh
           args:
             - start
             - --data=/var/lib/meridian/data

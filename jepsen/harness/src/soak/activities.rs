@@ -220,7 +220,7 @@ impl Activities {
             tracing::error!(activity, %failure, "no fault explains this");
             tally.unexplained.push(format!("{activity}: {failure}"));
         }
-        if !code.starts_with("40") && code != "55P03" {
+        if !["40001", "40P01", "55P03"].contains(&code) {
             tally.period.outage.get_or_insert_with(|| format!("{activity}: {failure}"));
         }
         *tally.failures.entry(code.to_owned()).or_default() += 1;

@@ -96,18 +96,7 @@ mod tests {
             ("error (23505)", "wrong"),
             ("ok", "listed"),
         ];
-        let text = records
-            .map(|(outcome, sql)| {
-                format!(
-                    "statement {outcome}
-{sql}
-"
-                )
-            })
-            .join(
-                "
-",
-            );
+        let text = records.map(|(outcome, sql)| format!("statement {outcome}\n{sql}\n")).join("\n");
         let mut records = sqllogictest::parse(&text).unwrap();
 
         assert_eq!(replace_refusals(&mut records, &["listed"]), 2);

@@ -38,7 +38,7 @@ impl ExprBuilder<'_> {
                 false
             }
             // As in all releases, a distance and the operations on it fail only if a row reaches them.
-            Op::Call(function) if function.is_cheap() && expr.args.iter().any(is_vector) => false,
+            Op::Call(function) if function.is_cheap() && is_vector_distance(&expr) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
@@ -306,6 +306,8 @@ fn is_short_call(expr: &Expr) -> bool {
         && !expr.reads_settings()
 }
 
-fn is_vector(expr: &Expr) -> bool {
-    expr.ty.base == PgType::PgVector
+fn is_vector_distance(call: &Expr) -> bool {
+    call.ty.base == PgType::Float8
+        && call.args.len() == 2
+        && call.args.iter().all(|arg| arg.ty.base == PgType::PgVector)
 }
