@@ -15,8 +15,9 @@ use crate::placement::{NodeHealth, NodeView, Openings, Origin, RangeLoad, RangeV
 use crate::store::Held;
 use crate::zone::Zones;
 
-/// A voter that was not heard of for longer, or lags by more entries, is not given a lease only because it would be better there.
+/// Placement gives no lease to a voter that has been silent for longer.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
+/// A voter that lags by more entries is not given a lease only because it would be better there.
 const LAG_MAX: u64 = 64;
 
 /// The range as placement sees it; `None` while its zone is not known.
@@ -75,16 +76,17 @@ fn middle_boundary(zones: &Zones, range: &RangeDescriptor) -> Option<Bytes> {
     boundaries.get(boundaries.len() / 2).copied().cloned()
 }
 
+/// Whether a replica is a voter that has lately answered this leader. Liveness shows a lost node only seconds later.
+pub(super) fn is_answering_voter(status: &GroupStatus, replica: ReplicaId) -> bool {
+    let heard_ago = status.peers.get(&replica).and_then(|peer| peer.heard_ago);
+    status.voters.contains_key(&replica) && heard_ago.is_some_and(|ago| ago <= HEARD_WITHIN)
+}
+
 /// The other voters that answer, and whose log is nearly as good: one that takes the lease over does so at once.
 fn heirs(status: &GroupStatus) -> BTreeSet<u64> {
     let newest = status.last_log.unwrap_or(0);
-    let is_close = |replica: &ReplicaId| {
-        status.peers.get(replica).is_some_and(|peer| {
-            peer.heard_ago.is_some_and(|ago| ago <= HEARD_WITHIN)
-                && peer.matched.is_some_and(|matched| matched + LAG_MAX >= newest)
-        })
-    };
-    status.voters.keys().filter(|replica| is_close(replica)).map(|replica| replica.0).collect()
+    let close = status.peers.iter().filter(|(_, peer)| peer.matched.is_some_and(|matched| matched + LAG_MAX >= newest));
+    close.filter(|(replica, _)| is_answering_voter(status, **replica)).map(|(replica, _)| replica.0).collect()
 }
 
 /// What the range served lately, and for nodes that stand where, if its lease may move for that.

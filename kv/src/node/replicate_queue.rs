@@ -16,7 +16,7 @@ use bytes::Bytes;
 use raft_groups::{Class, GroupStatus, NodeId, ReplicaId};
 
 use super::learners::Learners;
-use super::range_view::view_of;
+use super::range_view::{is_answering_voter, view_of};
 use super::{Shared, gc_queue};
 use crate::api::{BatchHeader, BatchRequest, KvError, RequestKind, Sender, SplitRange, TransferLease};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -232,10 +232,8 @@ async fn act(
         }
         Action::ChangeVoters { voters } if !voters.contains(&view.leader) => {
             // It would have to end what it leads to carry that out: whoever stays does.
-            hand_over(shared, &descriptor, |replica| {
-                voters.contains(&replica) && status.voters.contains_key(&ReplicaId(replica))
-            })
-            .await?;
+            let may_lead = |replica| voters.contains(&replica) && is_answering_voter(status, ReplicaId(replica));
+            hand_over(shared, &descriptor, may_lead).await?;
             return Ok(Next::Leave);
         }
         Action::ChangeVoters { voters } => {
