@@ -8,7 +8,8 @@
 //! hold all slots, because their transactions may be much longer than its own.
 //!
 //! A long queue is served newest first. In arrival order every transaction would wait for the whole queue, and all answers
-//! would be late. [`Patience`] bounds how long a waiter can be passed.
+//! would be late. [`Patience`] bounds how long a waiter can be passed. Where only some waiters have a `max_wait`, the smaller
+//! group is never passed: a flood from one kind of client would otherwise shut out the other kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -219,10 +220,14 @@ impl Queue {
     fn expire(&mut self, now: Instant) {
         self.waiters
             .retain(|_, waiter| waiter.patience.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
-        // One that is about to be refused is better left to that.
+
+        let refusable = self.waiters.values().filter(|waiter| waiter.patience.max_wait.is_some()).count();
+        let is_flood_refusable = 2 * refusable >= self.waiters.len();
         let is_due = |Waiter { arrived, patience, .. }: &Waiter| {
-            now - *arrived >= patience.max_bypass
-                && patience.max_wait.is_none_or(|max_wait| patience.max_bypass < max_wait)
+            // One that is about to be refused is better left to that.
+            let is_overdue = now - *arrived >= patience.max_bypass
+                && patience.max_wait.is_none_or(|max_wait| patience.max_bypass < max_wait);
+            is_overdue || patience.max_wait.is_some() != is_flood_refusable
         };
         self.due = self.waiters.iter().filter(|(_, waiter)| is_due(waiter)).map(|(number, _)| *number).collect();
     }

@@ -52,6 +52,23 @@ fn a_long_queue_is_served_newest_first_until_a_waiter_is_due() {
 }
 
 #[test]
+fn a_flood_does_not_pass_a_waiter_of_the_other_kind() {
+    let refusable = Some(LONG_WAIT * 3);
+    for (flood, other) in [(refusable, None), (None, refusable)] {
+        let (mut slots, now, []) = full([]);
+        let patience = |max_wait| Patience { max_wait, ..Patience::of(&Timeouts::default(), None) };
+        let mut turns = [flood, other, flood, flood].map(|kind| slots.arrive(APP, now, patience(kind)).1.unwrap());
+
+        slots.queues.values_mut().for_each(|queue| queue.expire(now + LONG_WAIT * 2));
+        slots.leave(APP.role, 1, now + LONG_WAIT * 2);
+        assert_eq!(turns[1].try_recv(), Ok(()), "in a flood with max_wait {flood:?}");
+
+        slots.leave(APP.role, 3, now + LONG_WAIT * 2);
+        assert_eq!(turns[3].try_recv(), Ok(()), "the flood itself is served newest first");
+    }
+}
+
+#[test]
 fn without_bypass_a_long_queue_keeps_its_order() {
     let (mut slots, now, [mut oldest, mut newest]) = full([Some(HOLD_MAX + DELAY), None]);
     slots.tick(now + HOLD_MAX, true, DELAY);
