@@ -87,11 +87,40 @@ fn intersections_agree_with_scans() {
             "v @@ '(a:* | b0) & b2 & !a3'",
             "v @@ '(a2 | a3) & (b0 | b2)' AND s LIKE 'x1%'",
             "s % 'x123'",
+            "s = 'x12' AND j ? 'a'",
         ] {
             let query = |condition: &str| format!("SELECT id FROM t WHERE {condition} ORDER BY id::int");
             let scanned = run(&mut a, &query(&format!("({condition})::int = 1"))).await.expect(condition);
             assert!(!scanned.is_empty(), "{condition}");
             assert_eq!(run(&mut a, &query(condition)).await.expect(condition), scanned, "{condition}");
+        }
+    });
+}
+
+#[test]
+fn trigrams_serve_equality_unless_it_ignores_differences() {
+    in_runtime(async {
+        let node = nodes(1, 8, SqlSettings::default()).await.remove(0);
+        let mut a = session(&node).await;
+        let load = "CREATE EXTENSION pg_trgm;
+            CREATE COLLATION loose (provider = icu, locale = 'und-u-ks-level1', deterministic = false);
+            CREATE TABLE t (id int PRIMARY KEY, s varchar);
+            INSERT INTO t SELECT g, md5(g::text) FROM generate_series(1, 2000) g;
+            INSERT INTO t VALUES (-1, 'Été'), (-2, 'ete'), (-3, ''), (-4, '?!');
+            CREATE INDEX by_trigrams ON t USING gin (s gin_trgm_ops); ANALYZE t";
+        run(&mut a, load).await.expect("loaded");
+
+        for (condition, rows, is_searched) in
+            [("s = md5('7')", 1, true), ("'Été' = s", 1, true), ("s = 'ete' COLLATE loose", 2, false)]
+        {
+            let query = format!("SELECT id FROM t WHERE {condition}");
+            assert_eq!(run(&mut a, &query).await.expect(condition).len(), rows, "{condition}");
+            let plan = format!("{:?}", run(&mut a, &format!("EXPLAIN {query}")).await.expect("a plan"));
+            assert_eq!(plan.contains("by_trigrams"), is_searched, "{plan}");
+        }
+        for without_trigrams in ["s = ''", "s = '?!'"] {
+            let found = run(&mut a, &format!("SELECT id FROM t WHERE {without_trigrams}")).await;
+            assert_eq!(found.expect(without_trigrams).len(), 1, "{without_trigrams}");
         }
     });
 }
