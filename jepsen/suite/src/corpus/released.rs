@@ -24,18 +24,17 @@ pub async fn run() -> Result<()> {
     let lifted = std::fs::read_to_string(data_path("lifted-refusals.sql"))?;
     let lifted = Vec::from_iter(lifted.lines());
 
-    let mut failures = 0;
+    let mut results = Vec::new();
     for release in RELEASES {
         let start = async |config| Cluster::start(ClusterConfig { nodes: 1, ..config }).await;
         let run = async |cluster: &mut Cluster| run_release(release, cluster.node(0).ports().sql, &lifted).await;
-        failures += on_own_cluster("released", start, run).await?;
+        results.push(on_own_cluster("released", start, run).await);
     }
-    ensure!(failures == 0, "{failures} records fail");
-    Ok(())
+    results.into_iter().collect()
 }
 
-/// Prints the records that fail, and counts them.
-async fn run_release(release: &str, port: u16, lifted: &[&str]) -> Result<usize> {
+/// Prints the records that fail.
+async fn run_release(release: &str, port: u16, lifted: &[&str]) -> Result<()> {
     let (mut count, mut left_out, mut failures) = (0, 0, 0);
     let files = git(&["ls-tree", "-r", "--name-only", release, CORPUS]).await?;
     for (number, file) in files.lines().enumerate() {
@@ -56,7 +55,8 @@ async fn run_release(release: &str, port: u16, lifted: &[&str]) -> Result<usize>
         "{release}: {} records pass, {failures} fail, and {left_out} refusals are left out",
         count - left_out - failures
     );
-    Ok(failures)
+    ensure!(failures == 0, "{failures} records of {release} fail");
+    Ok(())
 }
 
 /// Replaces the refused statements that may work now, and counts them. Such a statement would change the tables for later
