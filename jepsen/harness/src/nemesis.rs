@@ -182,15 +182,22 @@ pub struct Plan {
 /// Breaks the cluster for so long, and heals it.
 ///
 /// # Errors
-/// When the cluster does not take it: a process that cannot be started again, or that ended by itself.
+/// When the cluster does not take it: a process that cannot be started again or that ended by itself, or an outage.
 pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Result<()> {
+    let outages = inject(cluster, plan, recorder).await?;
+    ensure!(outages.is_empty(), "{}", outages.join("; "));
+    Ok(())
+}
+
+/// Like [`run`], but returns the outages: the faults during which a healthy node's clients went unserved for too long.
+pub(crate) async fn inject(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Result<Vec<String>> {
     let random = Random::from_seed(plan.seed).fork("nemesis");
     let end = tokio::time::Instant::now() + plan.duration;
     if plan.fault == Fault::None {
         tokio::time::sleep_until(end).await;
-        return check_all_run(cluster).await;
+        return check_all_run(cluster).await.map(|()| Vec::new());
     }
-    let (kinds, mut round) = (kinds(cluster, &plan), Vec::new());
+    let (kinds, mut round, mut outages) = (kinds(cluster, &plan), Vec::new(), Vec::new());
     // A shorter fault cannot exceed the bound.
     let is_probed = plan.hold > RECOVERY_BOUND && cluster.len() >= 3;
     let database = ProcessDatabase::of(cluster);
@@ -216,7 +223,8 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         let held = injury.hold(cluster, &plan, &random);
         if is_probed && injury.spares_majority() {
             let gap = availability::watch(&database, injury.sick_node(), held).await?;
-            println!("{name} {detail}: longest gap on a healthy node {:.1} s", gap.as_secs_f64());
+            println!("{name} {detail}: longest gap on a healthy node {:.1} s", gap.length.as_secs_f64());
+            outages.extend(gap.check().err().map(|outage| format!("{name} {detail}: {outage}")));
         } else {
             held.await?;
         }
@@ -227,7 +235,7 @@ pub async fn run(cluster: &mut Cluster, plan: Plan, recorder: &Recorder) -> Resu
         tokio::time::sleep(rest).await;
     }
     tokio::time::sleep_until(end).await;
-    check_all_run(cluster).await
+    check_all_run(cluster).await.map(|()| outages)
 }
 
 /// The faults that a plan draws from.

@@ -11,6 +11,7 @@
 mod activities;
 mod backups;
 mod creep;
+mod histories;
 mod subscriber;
 mod tables;
 
@@ -24,14 +25,14 @@ use futures::FutureExt;
 use futures::future::join_all;
 use jepsen_workloads::client::run_anywhere;
 use jepsen_workloads::history::{Process, Recorder};
-use jepsen_workloads::report;
-use jepsen_workloads::workload::{self, Load, Workload, housekeeping, online_ddl, vectors};
+use jepsen_workloads::workload::{self, Load, housekeeping, online_ddl, vectors};
 use tokio::time::Instant;
 use topology::Latency;
 
 use self::activities::Activities;
 use self::backups::Backups;
 use self::creep::Calm;
+use self::histories::Recorded;
 use self::subscriber::Subscriber;
 use crate::cluster::{Cluster, ClusterConfig, Confinement, Namespaces, Volume};
 use crate::database::ProcessDatabase;
@@ -103,24 +104,6 @@ impl Checks {
     }
 }
 
-/// A workload with its history.
-struct Recorded {
-    workload: Box<dyn Workload>,
-    load: Load,
-    recorder: Recorder,
-}
-
-impl Recorded {
-    async fn check(&self, database: &ProcessDatabase, directory: &Path) -> Result<String> {
-        self.workload.finish(database, &self.recorder).await;
-        let (name, history) = (self.workload.name(), self.recorder.history());
-        let verdict = self.workload.check(&history);
-        report::write(&directory.join(name), name, &history, &verdict)?;
-        ensure!(verdict.is_valid(), "{verdict}");
-        Ok(verdict.to_string())
-    }
-}
-
 async fn soak(arguments: &SoakArguments, seed: u64, directory: &Path, checks: &mut Checks) -> Result<()> {
     let mut cluster = Cluster::start(config(directory)?).await?;
     run_anywhere(&ProcessDatabase::of(&cluster), &format!("CREATE DATABASE {DATABASE}")).await?;
@@ -145,8 +128,8 @@ async fn soak(arguments: &SoakArguments, seed: u64, directory: &Path, checks: &m
     let load = async { tokio::join!(workloads, activities.run(end), backups.follow(end)) };
     let plan =
         Plan { fault: Fault::Every, duration: arguments.time, hold: arguments.hold, seed, clock_error: CLOCK_ERROR };
-    let faults = faults_and_calms(&mut cluster, plan, &activities, &recorded[0].recorder);
-    let (_, calms) = match tokio::try_join!(load.map(Ok), faults) {
+    let faults = faults_and_calms(&mut cluster, plan, &activities, &recorded);
+    let (_, (calms, outages)) = match tokio::try_join!(load.map(Ok), faults) {
         Ok(ended) => ended,
         // The fault may still be in place, so the final checks would only wait.
         Err(error) => {
@@ -158,7 +141,7 @@ async fn soak(arguments: &SoakArguments, seed: u64, directory: &Path, checks: &m
         }
     };
 
-    checks.report("faults", check_faults(&cluster, &plan, &recorded[0].recorder));
+    checks.report("faults", check_faults(&cluster, &plan, &recorded[0].recorder, &outages));
     checks.report("creep", creep::check(&calms));
     checks.report("jobs", async { backups.pause().await.and(activities.finish().await) }.await);
     for own in &recorded {
@@ -196,26 +179,30 @@ fn config(directory: &Path) -> Result<ClusterConfig> {
     })
 }
 
-/// Each calm takes a tenth of the time. A period of faults can overrun, and the next one is then shorter.
+/// Returns the calms and the outages. Each calm takes a tenth of the time. A period of faults can overrun, and the next one is then shorter.
 async fn faults_and_calms(
     cluster: &mut Cluster,
     plan: Plan,
     activities: &Activities,
-    recorder: &Recorder,
-) -> Result<Vec<Calm>> {
+    recorded: &[Recorded],
+) -> Result<(Vec<Calm>, Vec<String>)> {
     let (start, seeds) = (Instant::now(), Random::from_seed(plan.seed).fork("periods"));
     let at = |percent: u32| start + plan.duration * percent / 100;
 
-    let mut calms = vec![Calm::observe(cluster, activities, at(10)).await?];
+    let mut calms = vec![Calm::observe(cluster, activities, recorded, at(10)).await?];
+    let mut outages = Vec::new();
     for faults_end in [45, 90] {
         let duration = at(faults_end).saturating_duration_since(Instant::now());
-        nemesis::run(cluster, Plan { duration, seed: seeds.next_u64(), ..plan }, recorder).await?;
-        calms.push(Calm::observe(cluster, activities, at(faults_end + 10)).await?);
+        let period = Plan { duration, seed: seeds.next_u64(), ..plan };
+        outages.extend(nemesis::inject(cluster, period, &recorded[0].recorder).await?);
+        calms.push(Calm::observe(cluster, activities, recorded, at(faults_end + 10)).await?);
     }
-    nemesis::check_all_run(cluster).await.map(|()| calms)
+    nemesis::check_all_run(cluster).await.map(|()| (calms, outages))
 }
 
-fn check_faults(cluster: &Cluster, plan: &Plan, recorder: &Recorder) -> Result<String> {
+fn check_faults(cluster: &Cluster, plan: &Plan, recorder: &Recorder, outages: &[String]) -> Result<String> {
+    ensure!(outages.is_empty(), "{}", outages.join("; "));
+
     let history = recorder.history();
     let of_nemesis = history.events().iter().filter(|event| event.process == Process::Nemesis);
     let begun = Vec::from_iter(of_nemesis.filter_map(|event| event.f.strip_prefix("start-")));

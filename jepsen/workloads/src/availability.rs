@@ -39,15 +39,42 @@ pub async fn set_up(database: &dyn Database) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The longest time in which a healthy node's clients were not served.
+#[derive(Debug)]
+#[must_use]
+pub struct Gap {
+    /// How long it was.
+    pub length: Duration,
+    node: usize,
+    last_failure: Option<Failure>,
+}
+
+impl Gap {
+    /// Returns its length.
+    ///
+    /// # Errors
+    /// When it exceeds [`RECOVERY_BOUND`].
+    pub fn check(&self) -> Result<Duration> {
+        ensure!(
+            self.length <= RECOVERY_BOUND,
+            "clients of node {} were not served for {:.1} s; last error: {}",
+            self.node + 1,
+            self.length.as_secs_f64(),
+            self.last_failure.as_ref().map_or_else(|| "none".to_owned(), Failure::to_string)
+        );
+        Ok(self.length)
+    }
+}
+
 /// Probes all nodes until `fault` completes, and returns the longest gap on a node other than `sick`.
 ///
 /// # Errors
-/// When `fault` fails, or that gap exceeds [`RECOVERY_BOUND`].
+/// When `fault` fails.
 pub async fn watch(
     database: &dyn Database,
     sick: Option<usize>,
     fault: impl Future<Output = Result<()>>,
-) -> Result<Duration> {
+) -> Result<Gap> {
     let mut probes: Vec<Probe> = (0..database.nodes()).map(Probe::new).collect();
     tokio::select! {
         biased;
@@ -58,15 +85,7 @@ pub async fn watch(
 
     let healthy = probes.iter().filter(|probe| Some(probe.node) != sick);
     let worst = healthy.max_by_key(|probe| probe.longest_gap_until(end)).context("no node is healthy")?;
-    let gap = worst.longest_gap_until(end);
-    ensure!(
-        gap <= RECOVERY_BOUND,
-        "clients of node {} were not served for {:.1} s; last error: {}",
-        worst.node + 1,
-        gap.as_secs_f64(),
-        worst.last_failure.as_ref().map_or_else(|| "none".to_owned(), Failure::to_string)
-    );
-    Ok(gap)
+    Ok(Gap { length: worst.longest_gap_until(end), node: worst.node, last_failure: worst.last_failure.clone() })
 }
 
 /// Inserts about `bytes` through a node, in one statement and without retrying.

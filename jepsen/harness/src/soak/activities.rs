@@ -57,6 +57,15 @@ const USE_EMBEDDINGS: &str = "INSERT INTO embeddings (v, expires) \
 /// How long jobs may take to finish after the load.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// The SQLSTATEs of conflicts, which need no fault.
+const CONFLICTS: [&str; 3] = ["40001", "40P01", "55P03"];
+
+/// Whether only a fault explains an error, given its SQLSTATE or a text that starts with it: a lost connection, an unknown
+/// outcome, a lack of resources, an interruption or a failure of storage.
+pub(super) fn is_outage(error: &str) -> bool {
+    ["connection", "08", "40003", "53", "57", "58"].iter().any(|class| error.starts_with(class))
+}
+
 pub(super) struct Activities {
     database: ProcessDatabase,
     patient: ProcessDatabase,
@@ -214,14 +223,12 @@ impl Activities {
             return *tally.successes.entry(activity).or_default() += 1;
         };
 
-        // Connections, conflicts, resources, locks, interruptions and storage.
         let code = failure.code.as_deref().unwrap_or("connection");
-        if !["connection", "08", "40", "53", "55P03", "57", "58"].iter().any(|class| code.starts_with(class)) {
+        if is_outage(code) {
+            tally.period.outage.get_or_insert_with(|| format!("{activity}: {failure}"));
+        } else if !CONFLICTS.contains(&code) {
             tracing::error!(activity, %failure, "no fault explains this");
             tally.unexplained.push(format!("{activity}: {failure}"));
-        }
-        if !["40001", "40P01", "55P03"].contains(&code) {
-            tally.period.outage.get_or_insert_with(|| format!("{activity}: {failure}"));
         }
         *tally.failures.entry(code.to_owned()).or_default() += 1;
     }

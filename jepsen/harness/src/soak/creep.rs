@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::activities::Activities;
+use super::histories::Recorded;
 use crate::cluster::Cluster;
 use crate::nemesis::SURVIVOR;
 
@@ -47,11 +48,17 @@ pub(super) struct Calm {
 
 impl Calm {
     /// Lets the cluster settle for half of the time until `end`, and then takes the medians of its samples.
-    pub async fn observe(cluster: &Cluster, activities: &Activities, end: Instant) -> Result<Calm> {
+    pub async fn observe(
+        cluster: &Cluster,
+        activities: &Activities,
+        recorded: &[Recorded],
+        end: Instant,
+    ) -> Result<Calm> {
         let process = format!("/proc/{}", cluster.node(SURVIVOR).id().context("the first node has ended")?);
         let process = Path::new(&process);
         sleep_until(Instant::now() + end.saturating_duration_since(Instant::now()) / 2).await;
         activities.take_period();
+        let positions = Vec::from_iter(recorded.iter().map(Recorded::position));
 
         let mut samples = Vec::new();
         while Instant::now() < end {
@@ -76,7 +83,8 @@ impl Calm {
 
         let figures = [memory, descriptors, threads, files, stored, median, high];
         tracing::info!(?figures, "a calm has ended");
-        Ok(Calm { figures, peak_mib: status_mib(process, "VmHWM:")?, problem: period.problem() })
+        let of_histories = || recorded.iter().zip(positions).find_map(|(own, position)| own.problem_since(position));
+        Ok(Calm { figures, peak_mib: status_mib(process, "VmHWM:")?, problem: period.problem().or_else(of_histories) })
     }
 }
 

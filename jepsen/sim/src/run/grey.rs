@@ -58,7 +58,7 @@ pub(super) async fn inject(
     let ((), loaded, watched) =
         futures::join!(nemesis::carry_out(cluster, &plan, options.duration, recorder), load, watch);
 
-    let gap = loaded.and(watched).with_context(|| format!("during {fault:?}"))?;
+    let gap = loaded.and(watched).and_then(|gap| gap.check()).with_context(|| format!("during {fault:?}"))?;
     cluster.monitor().note(&format!("the longest gap during {fault:?} was {gap:?}"));
     Ok(())
 }
