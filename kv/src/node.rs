@@ -243,6 +243,8 @@ pub(crate) struct Shared {
     settings: Settings,
     zones: zones::KnownZones,
     maintenance: maintenance::Maintenance,
+    /// See [`Settings::lease_transfers_max`].
+    lease_transfers: tokio::sync::Semaphore,
     checker: checker::Checker,
     closed_streams: closed_deltas::ClosedStreams,
     summary_source: liveness_summaries::SummarySource,
@@ -325,6 +327,7 @@ impl Node {
             hlc: config.hlc,
             tasks: config.tasks,
             raft_tasks: config.raft_tasks,
+            lease_transfers: tokio::sync::Semaphore::new(config.settings.lease_transfers_max),
             settings: config.settings,
             zones: zones::KnownZones::default(),
             maintenance: maintenance::Maintenance::default(),

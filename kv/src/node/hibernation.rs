@@ -157,6 +157,10 @@ impl Shared {
                 asking += usize::from(self.look_after_membership(held, rarely));
             }
             let Some(decision) = replicate_queue::decision_about(self, held, &cluster, &openings) else { continue };
+            if matches!(decision.action, Action::TransferLease { .. }) && self.lease_transfers.available_permits() == 0
+            {
+                continue;
+            }
             let becomes_global = self.lead_change(&held.replica.descriptor()).is_some();
             if decision.action != Action::Nothing || becomes_global || self.is_merge_due(&held.replica) {
                 held.log.wake();

@@ -36,6 +36,13 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// Pauses for followers double up to this, and so last a second in all.
 const FOLLOWERS_PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// How long a lease stays while a voter is silent. The range may just have failed over, and a transfer would add a second
+/// election to the wait of its clients.
+const FAILOVER_REST: Duration = Duration::from_secs(4);
+
+/// How long a range waits for its turn to transfer a lease, before it looks for more urgent work.
+const SLOT_WAIT: Duration = Duration::from_secs(1);
+
 /// How long to keep trying to tell a node of a removal; it finds out by itself, later.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -88,6 +95,8 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
     let range_id = held.replica.range_id();
     let mut pause = PAUSE_MIN;
     let mut may_be_outdated = !crate::keys::is_system(&held.replica.descriptor().start);
+    let mut transfer_slot = None;
+    let settled_at = shared.wall_now().plus(FAILOVER_REST);
     let neighbour = shared.cold_neighbour(&held.replica).await;
     if neighbour.is_some() {
         hear_followers(held).await;
@@ -98,17 +107,15 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         }
         let (status, cluster) = (held.log.status(), shared.registry.view());
         let Some(view) = view_of(shared, held, &status, shared.openings(&cluster)) else {
-            // Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
-            let _ = shared.finish_merge(&held.replica).await;
-            if names_former_voter(held)
-                && let Err(reason) = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await
-            {
-                tracing::info!(range_id, %reason, "failed to remove a former voter from the range descriptor");
-            }
+            repair_without_zones(shared, held).await;
             break;
         };
         let view = RangeView { cold_neighbour: neighbour.clone(), ..view };
-        let decision = placement::decide(&view, &cluster);
+        let mut decision = placement::decide(&view, &cluster);
+        if moves_lease(&decision.action, &view) && has_silent_voter(&view, &status) && shared.wall_now() < settled_at {
+            decision.action = Action::Wait;
+        }
+        transfer_slot.take_if(|_| !matches!(decision.action, Action::TransferLease { .. }));
         match &decision.action {
             Action::Nothing => break,
             Action::Wait => {
@@ -129,6 +136,10 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
                     break;
                 }
             }
+            // The decision is made again after the wait, since nodes may have failed meanwhile.
+            Action::TransferLease { .. } if transfer_slot.is_none() => {
+                transfer_slot = tokio::time::timeout(SLOT_WAIT, shared.lease_transfers.acquire()).await.ok();
+            }
             action if is_optional(action, &view, &cluster) && !shared.take_move(&cluster, &view, action) => {
                 break;
             }
@@ -148,6 +159,8 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
             }
         }
     }
+    drop(transfer_slot);
+
     // The directory can wait while replicas are on the move; it only lags.
     enter(shared, held).await;
     gc_queue::process(shared, held).await;
@@ -155,6 +168,28 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         // It changes faster than it is entered: the next entry stands for many changes.
         tokio::time::sleep(PAUSE_MAX).await;
     }
+}
+
+/// Reading the zones may wait for a transaction whose record is in this very range. What fails is tried at the next look.
+async fn repair_without_zones(shared: &Shared, held: &Held) {
+    let _ = shared.finish_merge(&held.replica).await;
+    if names_former_voter(held)
+        && let Err(reason) = sync_descriptor(shared, held, held.replica.descriptor(), |_| false).await
+    {
+        let range_id = held.replica.range_id();
+        tracing::info!(range_id, %reason, "failed to remove a former voter from the range descriptor");
+    }
+}
+
+fn moves_lease(action: &Action, range: &RangeView) -> bool {
+    match action {
+        Action::ChangeVoters { voters } => !voters.contains(&range.leader),
+        action => matches!(action, Action::TransferLease { .. }),
+    }
+}
+
+fn has_silent_voter(range: &RangeView, status: &GroupStatus) -> bool {
+    status.voters.keys().any(|voter| voter.0 != range.leader && !is_answering_voter(status, *voter))
 }
 
 /// Whether an action only improves the balance, and so waits for its turn. What a zone asks for does not.

@@ -80,6 +80,9 @@ pub struct Settings {
     pub node_dead_after_ms: u64,
     /// Whether leases move only because they are better elsewhere, where the cluster does not say.
     pub lease_rebalancing: bool,
+    /// How many leases a node transfers at a time for placement. Each transfer costs an election, and hundreds at once, as after
+    /// a region has returned, would delay heartbeats and cause further elections.
+    pub lease_transfers_max: usize,
     /// How often a leaseholder looks at its ranges' size and placement when no event makes it look earlier.
     pub placement_interval_ms: u64,
     /// A learner may go this long without progress before another node is tried in its place. Longer than any one
@@ -140,6 +143,7 @@ impl Default for Settings {
             node_suspect_after_ms: 4_000,
             node_dead_after_ms: 300_000,
             lease_rebalancing: true,
+            lease_transfers_max: 4,
             placement_interval_ms: 1_000,
             learner_patience_ms: 45_000,
             directory_interval_ms: 30_000,

@@ -162,6 +162,7 @@ fn regional_settings(options: &RunOptions) -> SimSettings {
         // Others meet every write as an intent.
         settings.transactions.write_buffer_bytes = 0;
     }
+    settings.kv.lease_transfers_max = one_of(&[1, 4, 1_000]) as usize;
     settings
 }
 

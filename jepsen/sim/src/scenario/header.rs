@@ -43,6 +43,7 @@ fn set(settings: &mut SimSettings, name: &str, value: u64) -> Result<()> {
         "gc_ttl_ms" => settings.kv.gc_ttl_ms = value,
         "hibernate_after_ms" => settings.kv.hibernate_after_ms = value,
         "lease_duration_ms" => settings.kv.lease_duration_ms = value,
+        "lease_transfers_max" => settings.kv.lease_transfers_max = value.try_into()?,
         "merge_after_ms" => settings.kv.merge_after_ms = value,
         "node_dead_after_ms" => settings.kv.node_dead_after_ms = value,
         "placement_interval_ms" => settings.kv.placement_interval_ms = value,
