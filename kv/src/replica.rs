@@ -37,6 +37,7 @@ mod gc;
 mod group_commit;
 mod idle_closing;
 mod lease;
+mod legacy;
 mod load;
 mod load_split;
 mod local;

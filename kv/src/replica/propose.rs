@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 
 use super::group_commit::Flight;
 use super::lease::HeldLease;
-use super::{Proposer, Replica, size_limits};
+use super::{Proposer, Replica, legacy, size_limits};
 use crate::api::KvError;
 use crate::command::Command;
 use crate::concurrency::LockUpdate;
@@ -204,7 +204,7 @@ impl Replica {
         let kept = Command::proposal_of(&entry).and_then(|id| self.proposals.lock().open.get_mut(&id)?.command.take());
         let mut command = kept.map_or_else(|| Command::decode(entry), Ok)?;
 
-        let was_repaired = size_limits::make_storable(self.range_id, &mut command);
+        let was_repaired = legacy::make_storable(self.range_id, &mut command);
         assert!(
             !(was_repaired && self.is_open(command.proposal)),
             "proposed_is_applicable: this process proposed a key that is too long for the engine"

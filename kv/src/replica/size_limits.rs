@@ -13,7 +13,6 @@ use prost::Message;
 use crate::api::{AcquireLock, BatchRequest, Delete, Increment, KvError, Put, Request, RequestKind};
 use crate::command::{Command, Trigger};
 use crate::engine::Run;
-use crate::keys;
 use crate::limits::{self, ENGINE_KEY_BYTES_MAX};
 use crate::mutation::{self, Mutant};
 
@@ -109,38 +108,6 @@ pub(super) fn check_command(command: &Command, encoded_bytes: usize) -> Result<(
         )
         | None => Ok(()),
     }
-}
-
-/// Repairs a command with keys that the engine cannot take, and returns whether it had any. Earlier releases proposed
-/// such commands and crashed on them, so no replica has ever stored their effects, and all repair them alike.
-///
-/// A transaction record moves to the shorter key where [`keys::txn_record`] looks for it. Other such writes are skipped.
-pub(super) fn make_storable(range_id: u64, command: &mut Command) -> bool {
-    let (mut moved, mut skipped) = (0_usize, 0_usize);
-    command.batch.ops.retain_mut(|op| {
-        if op.key.len() <= ENGINE_KEY_BYTES_MAX {
-            return true;
-        }
-        let Some((anchor, txn)) = keys::decode_txn_record(&op.key) else {
-            skipped += 1;
-            return false;
-        };
-        op.key = keys::txn_record(&anchor, txn);
-        moved += 1;
-        true
-    });
-    if let Some(ingested) = &mut command.ingested {
-        skipped += ingested.remove_oversized_keys();
-    }
-
-    if skipped > 0 {
-        tracing::error!(
-            range = range_id,
-            skipped,
-            "skipped writes of an earlier release whose keys are too long to store: run CHECK TABLE on this range's tables"
-        );
-    }
-    moved + skipped > 0
 }
 
 fn at_most(bytes: usize, limit: usize) -> Result<(), KvError> {

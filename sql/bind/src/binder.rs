@@ -24,6 +24,7 @@ mod historical;
 mod hypothetical;
 mod inline;
 mod item;
+mod legacy;
 mod lock;
 mod order;
 mod partitions;

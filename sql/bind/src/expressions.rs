@@ -24,7 +24,6 @@ pub(crate) mod domain;
 pub(crate) mod extension;
 pub(crate) mod function_row;
 pub(crate) mod json_record;
-pub(crate) mod legacy_index;
 pub(crate) mod literal;
 pub(crate) mod name_literal;
 pub(crate) mod observed;

@@ -26,6 +26,7 @@ mod errors;
 mod expressions;
 pub mod frozen_time;
 pub mod index_functions;
+mod legacy;
 mod names;
 pub mod oid_dependence;
 mod resolver;

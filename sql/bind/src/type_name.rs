@@ -1,9 +1,7 @@
 //! The names of types: built-in ones first, then those of the catalog along the search path.
 
-use std::sync::Arc;
-
-use sql_catalog::{Catalog, ViewDefinition};
-use sql_context::{SessionBase, SessionView};
+use sql_catalog::Catalog;
+use sql_context::SessionView;
 use sql_error::{SqlError, code};
 use sql_types::{PgType, Type, from_sqlparser};
 use sqlparser::ast::{ArrayElemTypeDef, DataType};
@@ -152,23 +150,4 @@ fn information_schema_domain(parts: &[String]) -> Option<Type> {
 fn missing(parts: &[String], is_array: bool) -> SqlError {
     let name = parts.join(".");
     SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{name}{}\" does not exist", if is_array { "[]" } else { "" }))
-}
-
-/// The first type of this name on the search path that the text of a view or a condition found at creation.
-pub(crate) fn legacy_type(
-    catalog: &Catalog,
-    view: &SessionView,
-    legacy: &ViewDefinition,
-    name: &DataType,
-) -> Result<Type> {
-    let mut ty = resolve_type(catalog, view, name, NameOrigin::StoredQuery)?;
-    for skipped in 1..view.search_path.len() {
-        if ty.declared().user_oid().is_none_or(|oid| legacy.types.contains(&oid)) {
-            break;
-        }
-        let base = SessionBase { search_path: view.search_path[skipped..].to_vec(), ..SessionBase::clone(&view.base) };
-        let view = SessionView { base: Arc::new(base), types: view.types.clone() };
-        ty = resolve_type(catalog, &view, name, NameOrigin::StoredQuery)?;
-    }
-    Ok(ty)
 }

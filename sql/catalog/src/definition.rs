@@ -25,7 +25,6 @@ mod range;
 mod references;
 mod stored;
 mod tree;
-mod versions;
 mod write;
 
 pub use constant::Constant;

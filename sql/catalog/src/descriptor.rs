@@ -13,7 +13,6 @@ mod built_in_acl;
 mod cast;
 mod column;
 mod constraint;
-mod deep_jsonb;
 mod event_trigger;
 mod functions;
 mod header;

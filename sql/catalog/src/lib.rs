@@ -63,6 +63,7 @@ mod key_comparison;
 mod keys;
 pub mod large_objects;
 mod lease;
+mod legacy;
 mod lock_mode;
 mod lock_queue;
 mod locker;

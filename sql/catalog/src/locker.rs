@@ -18,10 +18,11 @@ use sql_error::{RetryScope, SqlError, code};
 use txn::Transaction;
 
 use crate::deadlock::Detector;
+use crate::legacy::version_4::is_locked_in_descriptor;
 use crate::lock_queue::LockSet;
 use crate::manager::Requester;
 use crate::mutation::{self, Mutant};
-use crate::queued_use::{QueuedUse, is_locked_in_descriptor};
+use crate::queued_use::QueuedUse;
 use crate::table_locks::{Request, has_job};
 use crate::{Catalog, CatalogManager, CatalogWriter, LockMode, Pin, TableLocks, TableUse, keys};
 

@@ -18,6 +18,7 @@ use sql_context::SessionBase;
 use sql_error::{SqlError, code};
 
 use crate::deadlock::Detector;
+use crate::legacy::version_4::is_locked_in_descriptor;
 use crate::lock_queue::{Holdings, LockSet};
 use crate::locks::QueuePlace;
 use crate::manager::{ALWAYS_OLDER, PinId, Place, Requester};
@@ -174,9 +175,4 @@ impl CatalogManager {
         }
         Ok(())
     }
-}
-
-/// Whether DDL of cluster version 4, which keeps its ACCESS EXCLUSIVE lock in the descriptor, blocks a transaction.
-pub(crate) fn is_locked_in_descriptor(catalog: &Catalog, holdings: &Holdings, table: u32) -> bool {
-    catalog.table(table).is_some_and(|table| table.lock.is_some()) && !holdings.locks.has_table(table)
 }

@@ -19,12 +19,12 @@ use tokio::time::Instant;
 use txn::Timestamp;
 
 use crate::deadlock::Detector;
+use crate::legacy::version_4::is_locked_in_descriptor;
 use crate::lock_queue::{Holdings, LockSet};
 use crate::locks::QueuePlace;
 use crate::manager::{LockRequest, PinId, Requester};
 use crate::mutation::{self, Mutant};
 use crate::peer_message::SyncRequest;
-use crate::queued_use::is_locked_in_descriptor;
 use crate::{Catalog, CatalogManager, ExplicitLock, LockMode, TableLock};
 
 /// How long a release is awaited before it continues in the background. A rollback must not wait for a quorum.

@@ -13,6 +13,7 @@
 mod budget;
 mod claims;
 mod entries;
+mod legacy;
 mod merge;
 
 use std::collections::BTreeSet;
@@ -90,24 +91,6 @@ impl CatalogWriter {
     /// Whether the transaction has locked an object to change it.
     pub(crate) fn has_locked(&self, id: u32) -> bool {
         self.claims.strength(&Resource::Object(id)) > LockStrength::KeyShare
-    }
-
-    /// Before cluster version 5, takes the guard by which the previous release serializes DDL on a part of the catalog.
-    ///
-    /// # Errors
-    /// As [`CatalogWriter::put`].
-    pub async fn enter(&mut self, transaction: &Transaction, part: CatalogPart) -> Result<(), SqlError> {
-        if self.guards.contains(&part) || self.manager.has_object_locks() {
-            return Ok(());
-        }
-
-        let changed_in = store::read_counter(transaction, keys::guard_key(part), LockStrength::Exclusive).await?;
-        if changed_in > Some(self.base.version) {
-            self.manager.refresh().await?;
-            return Err(concurrent_change("the catalog").retrying(RetryScope::Statement));
-        }
-        self.guards.insert(part);
-        Ok(())
     }
 
     /// Writes an object.
@@ -361,11 +344,7 @@ impl CatalogWriter {
             ..CatalogUpdate::default()
         };
         if !manager.has_object_locks() {
-            // A tree that is already stored comes from a node whose gate opened earlier.
-            let has_trees = |object: &Option<Descriptor>| object.as_ref().is_some_and(Descriptor::has_trees);
-            if update.objects.iter().any(|(id, new)| has_trees(new) && !has_trees(&newest.descriptor(*id))) {
-                return Err(SqlError::internal("old_until_finalized: a resolved definition at cluster version 4"));
-            }
+            legacy::refuse_new_trees(&update, &newest)?;
         }
 
         // A node that does not find a new relation, type or schema looks for a newer catalog by itself.

@@ -17,7 +17,6 @@
 //! Knows nothing of how statements are retried: the session rewinds a statement's writes and executes it again.
 
 mod batching;
-mod blanks;
 mod built_in_trigger;
 pub mod bulk_load;
 pub mod capture;
@@ -32,7 +31,6 @@ mod held_rows;
 pub mod insert;
 mod member;
 mod merge;
-mod newer_values;
 mod operator;
 mod parent_key;
 pub mod partition_key;

@@ -29,6 +29,7 @@ mod index_scan;
 mod kept_rows;
 pub mod large_objects;
 pub mod large_values;
+mod legacy;
 pub mod mutation;
 pub mod outbox;
 pub mod postponed;

@@ -9,6 +9,8 @@
 //! The first page of an index is scanned, so a small one has an exact size. Each range estimates its share of the rest.
 //! The reads are never refreshed, so asking for a size does not make a transaction conflict with writers.
 
+mod legacy;
+
 use kv_types::version::Feature;
 use sql_catalog::pg_catalog::{Counted, SizeFunction};
 use sql_error::SqlError;
@@ -72,18 +74,6 @@ impl Size {
         }
         self.add_estimate(bytes);
         Ok(())
-    }
-
-    /// Before cluster version 6, only whole ranges know their size, and the parts of others are scanned.
-    async fn measure_ranges(&mut self, running: &Running, mut rest: Span) -> Result<(), SqlError> {
-        for (range, bytes) in running.resources.peers.network.range_sizes(rest.clone()).await? {
-            if rest.start <= range.start && !range.end.is_empty() && range.end <= rest.end {
-                self.scan(running, Span { start: rest.start, end: range.start }, u64::MAX).await?;
-                self.add_estimate(bytes);
-                rest.start = range.end;
-            }
-        }
-        self.scan(running, rest, u64::MAX).await.map(drop)
     }
 
     fn total(&self) -> u64 {

@@ -26,7 +26,7 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
         return Ok(Datum::Null);
     }
 
-    let context = &legacy::with_resolved(context, legacy_owners(function, context, arguments)?);
+    let context = &legacy::with_resolved(context, legacy::printed_owners(function, context, arguments)?);
     let printer = Printer(context);
     let id = oid_argument(arguments, 0).unwrap_or(0);
     let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
@@ -129,30 +129,6 @@ fn rule(context: &Context, id: u32, style: Style) -> Option<String> {
 fn statistics_expressions(context: &Context, id: u32) -> Datum {
     let Some((table, object)) = context.statistics_by_id(id) else { return Datum::Null };
     crate::rows::texts(statistics::expressions(context, table, object))
-}
-
-/// The descriptors whose legacy text a call may print.
-fn legacy_owners(function: PrintFunction, context: &Context, arguments: &[Datum]) -> Result<Vec<u32>, SqlError> {
-    let catalog = &context.catalog;
-    let id = match function {
-        PrintFunction::View => existing_relation(context, arguments)?,
-        PrintFunction::Expression => oid_argument(arguments, 1),
-        _ => oid_argument(arguments, 0),
-    };
-    let Some(id) = id else { return Ok(Vec::new()) };
-
-    let has_part = |owner: u32| match catalog.table(owner) {
-        Some(table) => {
-            table.checks.iter().any(|check| check.id == id)
-                || table.indexes.iter().any(|index| index.id == id)
-                || table.triggers.iter().any(|trigger| trigger.id == id)
-        }
-        None => {
-            let domain = catalog.type_by_id(owner).and_then(|ty| ty.domain());
-            domain.is_some_and(|domain| id == 0 || domain.checks.iter().any(|check| check.id == id))
-        }
-    };
-    Ok(catalog.legacy_descriptors().filter(|owner| *owner == id || has_part(*owner)).collect())
 }
 
 /// The definition of an index, or of one of its columns, counted from 1.

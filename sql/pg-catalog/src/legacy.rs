@@ -3,6 +3,9 @@
 //! Nothing is written here. The system tables resolve text to print it, and `sql-schema` to migrate it.
 //!
 //! Invariants: the result does not depend on who asks; text that does not resolve is left as it is.
+//!
+//! Releases 0.1 and 0.2 stored such text. This can be deleted only after a migration that leaves none: text that does not
+//! resolve stays in the catalog, and backups may contain it.
 
 mod literals;
 
@@ -10,14 +13,14 @@ use std::sync::Arc;
 
 use sql_bind::{Binder, Clause, Site};
 use sql_catalog::definition::{Definition, StoredDefinition};
-use sql_catalog::pg_catalog::Context;
+use sql_catalog::pg_catalog::{Context, PrintFunction, existing_relation, oid_argument};
 use sql_catalog::{Catalog, ColumnDescriptor, Descriptor, Table, TableDescriptor, TypeDefinition, ViewDefinition};
 use sql_context::{SessionBase, SessionView};
 use sql_error::SqlError;
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_functions::FunctionContext;
 use sql_parser::parse_expression;
-use sql_types::TypeSettings;
+use sql_types::{Datum, TypeSettings};
 
 /// A context whose catalog has the definitions of the session's database resolved.
 pub(crate) fn resolved_context(context: &Context) -> Context {
@@ -33,6 +36,34 @@ pub fn with_resolved(context: &Context, ids: impl IntoIterator<Item = u32>) -> C
         Arc::make_mut(&mut catalog).insert(descriptor);
     }
     Context { catalog, session: context.session.clone() }
+}
+
+/// The descriptors whose legacy text a call may print.
+pub(crate) fn printed_owners(
+    function: PrintFunction,
+    context: &Context,
+    arguments: &[Datum],
+) -> Result<Vec<u32>, SqlError> {
+    let catalog = &context.catalog;
+    let id = match function {
+        PrintFunction::View => existing_relation(context, arguments)?,
+        PrintFunction::Expression => oid_argument(arguments, 1),
+        _ => oid_argument(arguments, 0),
+    };
+    let Some(id) = id else { return Ok(Vec::new()) };
+
+    let has_part = |owner: u32| match catalog.table(owner) {
+        Some(table) => {
+            table.checks.iter().any(|check| check.id == id)
+                || table.indexes.iter().any(|index| index.id == id)
+                || table.triggers.iter().any(|trigger| trigger.id == id)
+        }
+        None => {
+            let domain = catalog.type_by_id(owner).and_then(|ty| ty.domain());
+            domain.is_some_and(|domain| id == 0 || domain.checks.iter().any(|check| check.id == id))
+        }
+    };
+    Ok(catalog.legacy_descriptors().filter(|owner| *owner == id || has_part(*owner)).collect())
 }
 
 /// Replaces a descriptor's legacy text with trees. Returns an error for each text that remains.

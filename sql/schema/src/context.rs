@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kv_types::version::Feature;
-use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind, Tree};
 use sql_catalog::dependency::ObjectAddress;
 use sql_catalog::pg_catalog::Context;
-use sql_catalog::released_names::VERSION_5;
 use sql_catalog::{Catalog, CatalogManager, EnabledRoles, LockMode, Table};
 use sql_context::SessionView;
 use sql_context::activity::Activity;
@@ -15,17 +13,14 @@ use sql_coordination::NodeSequences;
 use sql_error::SqlError;
 use sql_execute::routines::Routines;
 use sql_execute::{Actor, Resources, Running};
-use sql_types::{Datum, PgType};
+use sql_types::Datum;
 
 use crate::cluster::ClusterView;
 use crate::host::Host;
 use crate::state::DdlState;
 
 /// Older nodes could not evaluate the definition.
-const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
-const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this JSON path");
-/// The system views that nodes of version 5 lack.
-const NEW_VIEWS: [&str; 4] = ["pg_backup_proofs", "pg_role_limits", "pg_subscription_status", "pg_subscription_tables"];
+pub(crate) const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;
@@ -119,37 +114,6 @@ impl<'a> Ddl<'a> {
         gates.find(|gate| self.node.cluster.require(*gate).is_ok()).map(|gate| gate.since.0)
     }
 
-    /// Refuses to store a call that nodes of version 5 cannot bind, while there may be any.
-    pub(crate) fn check_built_ins(&self, descriptor: &sql_catalog::Descriptor) -> Result<(), SqlError> {
-        let Err(gated) = self.node.cluster.require(NEW_BUILT_INS) else { return Ok(()) };
-        let is_new_view = |range: &Range| {
-            let RangeKind::System { schema, name } = &range.kind else { return false };
-            let layout = sql_catalog::pg_catalog::stored_table(schema, name, &range.columns);
-            NEW_VIEWS.contains(&&**name)
-                || layout.is_some_and(|layout| layout.since > sql_context::PostgresVersion::V15)
-        };
-
-        let catalog = self.catalog();
-        let mut trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-        if trees.any(|tree| {
-            tree.nodes.iter().any(|node| is_new_call(tree, node))
-                || tree.ranges.iter().any(is_new_view)
-                || tree
-                    .targets_needing_tables()
-                    .any(|id| self.catalog().table(id).is_some_and(|table| table.is_plain_view()))
-                || tree.has_forms_of_version_6(|constant, ty| catalog.is_newer_constant(constant, ty))
-        }) {
-            Err(gated)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Refuses to put a computed value into a descriptor if nodes of version 5 would misread it.
-    pub(crate) fn check_storable(&self, value: &Datum) -> Result<(), SqlError> {
-        if value.is_newer_than_postgres_15() { self.node.cluster.require(NEWER_VALUES) } else { Ok(()) }
-    }
-
     /// The catalog and settings that names are resolved in.
     pub(crate) fn context(&self) -> Context {
         Context { catalog: self.catalog(), session: self.view() }
@@ -214,31 +178,6 @@ impl<'a> Ddl<'a> {
 /// The result of a statement that succeeded.
 pub(crate) fn done(tag: impl Into<String>) -> Result<CommandTag, SqlError> {
     Ok(tag.into())
-}
-
-/// Whether a node is a call or a cast that version 5 lacks.
-fn is_new_call(tree: &Tree, node: &sql_catalog::definition::Node) -> bool {
-    let given = Vec::from_iter(node.args.iter().map(|arg| tree[*arg].ty.base));
-    match &node.kind {
-        NodeKind::Call(call) if let Callee::BuiltIn(name) = &call.callee => {
-            let has_new_names = !call.argument_names.is_empty()
-                && (name.starts_with("regexp_") || name.starts_with("make_time") || name.ends_with("_strip_nulls"));
-            let is_built_in = sql_bind::is_built_in(name)
-                || sql_functions::is_aggregate(name)
-                || (name == "timestamptz" && given.len() == 2);
-            has_new_names || (is_built_in && !VERSION_5.has_call(name, &given))
-        }
-        NodeKind::Call(call) if let Callee::Extension(_, name) = &call.callee => !VERSION_5.has_call(name, &given),
-        NodeKind::Call(call) => matches!(call.syntax, CallSyntax::Any | CallSyntax::All),
-        NodeKind::Operator { symbol, .. } | NodeKind::Any(symbol) | NodeKind::All(symbol) => {
-            let is_of_bits = matches!(&**symbol, "<~>" | "<%>") && given.iter().any(|ty| ty.category() == 'V');
-            is_of_bits || symbol.ends_with("~~") && given.iter().any(|ty| ty.element().unwrap_or(*ty) == PgType::Bytea)
-        }
-        NodeKind::Cast => given.iter().any(|from| {
-            [(*from, node.ty.base), (node.ty.base, *from)].iter().any(|(a, b)| a.is_integer() && *b == PgType::Bytea)
-        }),
-        _ => false,
-    }
 }
 
 /// How the session itself may be using a table that its statement changes.

@@ -21,9 +21,9 @@ use crate::access::role::{alter_role, configure, configure_all_roles, create_rol
 use crate::any_object::{alter_object, comment, drop_any_objects};
 use crate::context::{CommandTag, Ddl, done};
 use crate::databases::database::{alter_database, create_database, drop_database};
-use crate::descriptors::migration::Overlay;
 use crate::indexes::drop_index::drop_indexes;
 use crate::indexes::reindex;
+use crate::legacy::migration::Overlay;
 use crate::objects::drop::drop_named;
 use crate::objects::extension::{create_extension, script_search_path, uncommitted_objects, update_extension};
 use crate::objects::ownership::{drop_owned, reassign_owned};

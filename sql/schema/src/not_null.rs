@@ -4,9 +4,7 @@
 //! a session that [reports version 18](follows_version_18).
 
 use kv_types::version::Feature;
-use sql_catalog::{
-    ColumnDescriptor, Descriptor, NotNullConstraint, NotNullOptions, TableDescriptor, TypeDefinition, TypeDescriptor,
-};
+use sql_catalog::{ColumnDescriptor, NotNullConstraint, NotNullOptions, TableDescriptor};
 use sql_context::{PostgresVersion, SessionView};
 use sql_error::{SqlError, code};
 
@@ -18,20 +16,6 @@ pub(crate) const NOT_NULL_CONSTRAINTS: Feature = Feature::v6("a named, NOT VALID
 /// Whether DDL follows PostgreSQL 18 where that differs from 15 for the same statement.
 pub(crate) fn follows_version_18(session: &SessionView) -> bool {
     session.settings.postgres_version() >= PostgresVersion::V18
-}
-
-/// Removes the names and origins of constraints, which earlier releases accept and ignore. Returns whether there were any.
-pub(crate) fn clear_names(descriptor: &mut Descriptor) -> bool {
-    match descriptor {
-        Descriptor::Table(table) => table.columns.iter_mut().fold(false, |found, column| {
-            column.not_null.is_name_generated = false;
-            found | column.not_null.name.take().is_some() | std::mem::take(&mut column.not_null.is_local)
-        }),
-        Descriptor::Type(TypeDescriptor { definition: TypeDefinition::Domain(domain), .. }) => {
-            domain.not_null_name.take().is_some()
-        }
-        _ => false,
-    }
 }
 
 /// Gives a column a copy of the constraint on an ancestor's column.

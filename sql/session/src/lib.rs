@@ -19,6 +19,7 @@
 mod audit;
 mod connection_limits;
 mod contention_queue;
+mod legacy;
 mod lookahead;
 pub mod mutation;
 mod notifications;

@@ -261,18 +261,7 @@ impl PgType {
         self.user_oid().is_none() && matches!(self.oid(), 16_000..16_100)
     }
 
-    /// Whether this is a base type, or an array of one, that nodes of cluster version 4 cannot decode.
-    pub fn needs_version_5(self) -> bool {
-        use PgType::{Cid, PgSnapshot, Refcursor, Regdictionary, TxidSnapshot, Xid8};
-        self.is_from_extension()
-            || matches!(self, PgType::Cstring | PgType::CstringArray)
-            || matches!(
-                self.element().unwrap_or(self),
-                Cid | Refcursor | Regdictionary | Xid8 | PgSnapshot | TxidSnapshot
-            )
-    }
-
-    /// The same for cluster version 5.
+    /// Whether this is a base type, or an array of one, that nodes of cluster version 5 cannot decode.
     pub fn needs_version_6(self) -> bool {
         matches!(self.element().unwrap_or(self), PgType::Regoper | PgType::Regcollation | PgType::HalfVector)
     }

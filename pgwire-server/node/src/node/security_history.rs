@@ -11,10 +11,12 @@
 //!
 //! A missing, damaged or outdated file makes the history unknown, and it then stays unknown.
 
+mod legacy;
+
 use std::io;
 use std::sync::Arc;
 
-use clock::{CeilingStore, Timestamp};
+use clock::CeilingStore;
 use raft_groups::disk::{CeilingCell, Dir, DurableCell};
 
 const SECURED: &str = "secured";
@@ -79,7 +81,7 @@ pub(super) fn open(
             return Ok(Arc::new(ceiling));
         }
         warn_on_failure(marker.persist(current));
-        return Ok(Arc::new(MirroredCeiling { marker, ceiling }));
+        return Ok(Arc::new(legacy::MirroredCeiling { marker, ceiling }));
     }
 
     if exists(NEVER_SECURED) {
@@ -93,19 +95,6 @@ pub(super) fn open(
         SecurityMode::Certificates | SecurityMode::Insecure => {}
     }
     Ok(Arc::new(ceiling))
-}
-
-/// Writes each ceiling to the marker first, so that a crash never leaves the marker behind the ceiling.
-struct MirroredCeiling {
-    marker: CeilingCell,
-    ceiling: CeilingCell,
-}
-
-impl CeilingStore for MirroredCeiling {
-    fn persist(&self, ceiling: Timestamp) -> io::Result<()> {
-        warn_on_failure(self.marker.persist(ceiling));
-        self.ceiling.persist(ceiling)
-    }
 }
 
 /// A node must start on a full disk. A failed write only makes the history unknown, which is safe.

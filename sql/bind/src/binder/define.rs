@@ -10,14 +10,14 @@ use sql_catalog::{ColumnDescriptor, Dependency, Table, Updatability, ViewDefinit
 use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
 use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
-use sql_parser::{KeptQuery, Statement, check_kept, parse_view};
+use sql_parser::{KeptQuery, check_kept, parse_view};
 use sql_types::{PgType, Type};
 use sqlparser::ast;
 
 use super::Binder;
 use super::query::Query;
 use super::view::{SELECT, check_levels, condition_of};
-use crate::errors::{Result, fail, missing};
+use crate::errors::{Result, fail};
 use crate::expressions::columns::Clause;
 use crate::expressions::volatility::{any_part, converts_interval, depends_on_session, is_mutable_routine};
 use crate::resolver::Resolved;
@@ -214,28 +214,12 @@ impl Binder<'_> {
         self.resolve_query(id, &query.tree, parse_view(&query.text)?.levels())
     }
 
-    /// Resolves the legacy text of a view as it was meant when it was written.
-    pub fn resolve_legacy_view(
-        context: FunctionContext<'_>,
+    pub(super) fn resolve_query(
+        &mut self,
         id: u32,
-        legacy: &ViewDefinition,
-    ) -> Result<ViewDefinition> {
-        if legacy.query.resolved().is_some() {
-            return Ok(legacy.clone());
-        }
-
-        let mut binder = Binder::new(context, "", &[]).unchecked();
-        let (_, resolved) = binder.within_stored(id, legacy, "", binder.rights_within(id), |inner, statement| {
-            let Some(ast::Statement::Query(query)) = statement.and_then(Statement::ast) else {
-                return Err(SqlError::internal("the definition of a view is not a query"));
-            };
-            let levels = inner.begin_defining(None);
-            inner.resolve_query(id, query, levels)
-        })?;
-        Ok(ViewDefinition { is_materialized: legacy.is_materialized, is_populated: legacy.is_populated, ..resolved })
-    }
-
-    fn resolve_query(&mut self, id: u32, query: &ast::Query, levels: usize) -> Result<(Query, ViewDefinition)> {
+        query: &ast::Query,
+        levels: usize,
+    ) -> Result<(Query, ViewDefinition)> {
         self.exprs.is_defining = true;
         let (resolved, root) = self.resolve(|resolver| Ok(resolver.typed_query(query)?.id))?;
         let (tree, (bound, updatability)) = self.finish_definition(resolved, Root::Query(root), |binder, tree| {
@@ -266,27 +250,7 @@ impl Binder<'_> {
             .map_err(SqlError::without_position)
     }
 
-    /// Resolves the legacy text of such a condition as it was meant when it was written.
-    pub fn resolve_legacy_condition(
-        context: FunctionContext<'_>,
-        table: &Arc<Table>,
-        legacy: &ViewDefinition,
-        names: &[&str],
-        clause: Clause,
-    ) -> Result<ViewDefinition> {
-        if legacy.query.resolved().is_some() {
-            return Ok(legacy.clone());
-        }
-
-        let mut binder = Binder::new(context, "", &[]).unchecked();
-        binder.within_stored(table.id, legacy, SELECT, binder.exprs.rights.clone(), |inner, statement| {
-            let condition = condition_of(statement.ok_or_else(|| missing("condition"))?)?;
-            let levels = inner.begin_defining(None);
-            inner.resolve_over_rows(table, condition, names, clause, levels)
-        })
-    }
-
-    fn resolve_over_rows(
+    pub(super) fn resolve_over_rows(
         &mut self,
         table: &Arc<Table>,
         condition: &ast::Expr,

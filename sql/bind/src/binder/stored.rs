@@ -106,14 +106,6 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds expressions as an index from cluster version 4 computes them.
-    pub fn as_legacy_index<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let before = std::mem::replace(&mut self.exprs.applies_collations, false);
-        let bound = bind(self);
-        self.exprs.applies_collations = before;
-        bound
-    }
-
     /// The index expressions and predicates of a table by column ID, over the columns of this item.
     ///
     /// One that calls user functions appears with and without inlining, since a query may have either form. It is

@@ -1,9 +1,6 @@
 //! The views, policies and trigger conditions that enclose an expression.
-//!
-//! Up to cluster version 4 they were stored as SQL text, which is resolved under its author's search path. Its descriptor
-//! lists the objects that it found at creation, and lookups skip all others.
 
-use sql_catalog::{Table, ViewDefinition};
+use sql_catalog::ViewDefinition;
 
 /// The enclosing definitions.
 #[derive(Clone, Default)]
@@ -18,25 +15,7 @@ pub(crate) struct Views<'a> {
     pub is_defining: bool,
 }
 
-impl<'a> Views<'a> {
-    /// The innermost definition, if it is text.
-    pub fn legacy(&self) -> Option<&'a ViewDefinition> {
-        self.definition.filter(|definition| definition.query.resolved().is_none())
-    }
-
-    /// The only routines that such text may call.
-    pub fn legacy_routines(&self) -> Option<&'a [u32]> {
-        self.legacy().map(|legacy| &legacy.routines[..])
-    }
-
-    /// How many of a relation's visible columns count. Text does not see those that were added later.
-    pub fn known_columns(&self, table: &Table) -> usize {
-        match self.legacy().and_then(|legacy| legacy.dependency_on(table.id)) {
-            Some(read) => table.visible_positions.partition_point(|at| table.columns[*at].id < read.next_column_id),
-            None => table.visible_positions.len(),
-        }
-    }
-
+impl Views<'_> {
     pub fn is_within(&self) -> bool {
         self.definition.is_some()
     }

@@ -13,8 +13,9 @@ use super::literal::{interval_literal, signed_number};
 use super::{Resolver, Value};
 use crate::errors::{Result, fail};
 use crate::expressions::ExprBuilder;
+use crate::legacy::text::legacy_type;
 use crate::names::{find_collation, name_parts, unnested};
-use crate::type_name::{NameOrigin, find_stored_type, find_type, legacy_type, resolve_type};
+use crate::type_name::{NameOrigin, find_stored_type, find_type, resolve_type};
 
 impl<'a> Resolver<'a> {
     /// Resolves an expression. Its type may be left `unknown`.

@@ -55,6 +55,14 @@ impl TableDescriptor {
         let column = self.column_by_id(part.column_id).filter(|column| column.ty.is_collatable())?;
         Some(part.collation.declared.unwrap_or_else(|| column.full_type().effective_collation()))
     }
+
+    /// How many leading columns of an index can narrow a search.
+    pub fn searchable_columns(&self, index: &IndexDescriptor) -> usize {
+        if index.has_outdated_keys() {
+            return index.implicit_columns;
+        }
+        self.has_deep_jsonb(index).then(|| self.first_jsonb_column(index)).flatten().unwrap_or(index.columns.len())
+    }
 }
 
 impl IndexDescriptor {

@@ -51,13 +51,6 @@ impl Descriptor {
         trees.flat_map(|tree| tree.declared_types()).chain(own).any(test)
     }
 
-    /// Whether it contains a resolved tree, which cluster version 4 cannot decode.
-    pub fn has_trees(&self) -> bool {
-        let copies = if let Descriptor::Table(table) = self { &table.types[..] } else { &[] };
-        let mut all = self.stored_definitions().into_iter().chain(copies.iter().flat_map(|ty| ty.stored_definitions()));
-        all.any(|definition| definition.resolved().is_some())
-    }
-
     /// All but [`TableDescriptor::queries_mut`], including those in a table's copies of its domains.
     pub fn expressions_mut(&mut self) -> Vec<&mut StoredDefinition> {
         match self {

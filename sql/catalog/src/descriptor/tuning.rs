@@ -22,7 +22,7 @@ pub struct ColumnTuning {
 }
 
 impl ColumnTuning {
-    pub(super) fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
@@ -41,18 +41,6 @@ impl TableDescriptor {
     /// The value of a numeric storage parameter, if it is set.
     pub fn numeric_option(&self, name: &str) -> Option<f64> {
         number(&self.options, name)
-    }
-
-    /// Removes the hints that cluster version 4 cannot store. Returns whether there were any.
-    pub fn clear_gated_hints(&mut self) -> bool {
-        let mut had_any = std::mem::take(&mut self.is_unlogged);
-        for column in &mut self.columns {
-            had_any |= !std::mem::take(&mut column.tuning).is_default();
-        }
-        for index in std::iter::once(&mut self.primary).chain(&mut self.indexes) {
-            had_any |= !std::mem::take(&mut index.options).is_empty();
-        }
-        had_any
     }
 }
 

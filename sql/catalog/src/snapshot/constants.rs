@@ -99,21 +99,6 @@ impl Catalog {
         }
     }
 
-    /// Whether a constant is or contains a value that nodes of cluster version 5 would misread.
-    pub fn is_newer_constant(&self, constant: &Constant, ty: PgType) -> bool {
-        let value = match constant {
-            // The literal under a cast is text, whatever the type.
-            Constant::Text(text) => parse_text(
-                text,
-                ty,
-                -1,
-                &TypeSettings { user_types: self.user_types().clone(), ..TypeSettings::default() },
-            ),
-            _ => self.constant_value(constant, ty, Folding::default()),
-        };
-        value.is_ok_and(|value| value.is_newer_than_postgres_15())
-    }
-
     fn field_ids(&self, ty: PgType) -> impl Iterator<Item = u32> {
         self.field_owner(ty).into_iter().flat_map(|owner| self.declared_fields(owner)).map(|(id, _)| id)
     }

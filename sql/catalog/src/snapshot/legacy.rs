@@ -1,4 +1,7 @@
 //! Finds the descriptors that still store definitions as SQL text.
+//!
+//! Releases 0.1 and 0.2 stored such text. This can be deleted only after a migration that leaves none: text that does not
+//! resolve stays in the catalog, and backups may contain it.
 
 use super::Catalog;
 use crate::definition::StoredDefinition;

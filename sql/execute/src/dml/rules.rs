@@ -223,8 +223,8 @@ impl Rules {
                 None => fill(column, running, row).await?,
             }
         }
-        super::blanks::drop_if_gated(running, &self.table, row);
-        super::newer_values::check_storable(running, &self.table, row)
+        crate::legacy::blanks::drop_if_gated(running, &self.table, row);
+        crate::legacy::newer_values::check_storable(running, &self.table, row)
     }
 
     /// Fails with 42501 if a row violates row-level security policies.

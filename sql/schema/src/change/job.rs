@@ -45,7 +45,7 @@ use kv_types::version::Feature;
 use sql_context::activity::Sessions;
 use sql_error::SqlError;
 use sql_execute::detached::DetachedSessions;
-use sql_jobs::{Job, JobId, JobKind};
+use sql_jobs::{Job, JobKind};
 use sql_peers::{Service, serve_tasks};
 
 pub(crate) use payload::{CHUNK_TASKS, Environment, ObjectChange, Payload};
@@ -61,19 +61,6 @@ pub(crate) const JOB_KIND: &str = "SCHEMA CHANGE";
 const TASK_SLOTS: usize = 4;
 
 const TYPES_IN_ERRORS: Feature = Feature::v6("the data type in a job's error");
-
-/// The OIDs of the foreign keys that a job was adding at a timestamp. Before cluster version 6, no descriptor says so.
-///
-/// # Errors
-/// As any read.
-pub async fn keys_being_added(
-    database: &txn::Database,
-    job: JobId,
-    timestamp: txn::Timestamp,
-) -> Result<Vec<u32>, SqlError> {
-    let payload: Option<Payload> = sql_jobs::payload_at(database, job, timestamp).await?;
-    Ok(payload.map(|payload| payload.added_keys()).unwrap_or_default())
-}
 
 /// Lets the node run and adopt schema change jobs.
 pub fn register_schema_changes(node: &Node, sessions: Arc<dyn DetachedSessions>, activities: Arc<Sessions>) {

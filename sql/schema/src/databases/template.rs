@@ -1,12 +1,9 @@
-//! CREATE DATABASE … TEMPLATE, and `template1` for upgraded clusters.
+//! CREATE DATABASE … TEMPLATE.
 //!
 //! The statement's own transaction writes the template's descriptors under new OIDs, and its rows as of one snapshot.
 //! The copy therefore appears whole or not at all.
 
 mod rows;
-mod upgrade;
-
-pub use upgrade::add_template1;
 
 use kv_types::version::Feature;
 use sql_bind::normalize;

@@ -14,14 +14,10 @@ use crate::change::row_type;
 use crate::context::Ddl;
 use crate::definitions;
 use crate::definitions::text_search_objects;
-use crate::descriptors::field_names;
+use crate::legacy::{version_4, version_5};
 use crate::not_null;
 use crate::objects::ownership;
-use crate::types::array_dimensions;
 use crate::types::collation;
-
-const VERSION_5_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
-const VERSION_6_TYPES: Feature = Feature::v6("a stored object that uses regoper or regcollation");
 
 /// Older nodes would turn it into a UNIQUE constraint.
 const SECONDARY_PRIMARY_KEYS: Feature =
@@ -39,15 +35,16 @@ impl Ddl<'_> {
     pub(crate) async fn put_descriptor(&mut self, mut descriptor: Descriptor) -> Result<(), SqlError> {
         self.check_built_ins(&descriptor)?;
         self.record_naming(&mut descriptor)?;
-        collation::check_storable(&descriptor, &*self.node.cluster)?;
-        let warning = collation::remove_gated(&mut descriptor, &self.context().catalog, &*self.node.cluster);
+        collation::check_storable(&descriptor)?;
+        version_4::check_languages(&descriptor, &*self.node.cluster)?;
+        let warning = version_4::remove_gated_collations(&mut descriptor, &self.context().catalog, &*self.node.cluster);
         if let Some(warning) = warning {
             self.warning(warning);
         }
 
         self.settle_not_null_names(&mut descriptor);
-        self.clear_if_gated(&mut descriptor, array_dimensions::STORED, array_dimensions::clear);
-        self.clear_if_gated(&mut descriptor, field_names::STORED, field_names::clear);
+        self.clear_if_gated(&mut descriptor, version_5::ARRAY_DIMENSIONS, version_5::clear_array_dimensions);
+        self.clear_if_gated(&mut descriptor, version_5::FIELD_NAMES, version_5::clear_field_names);
 
         if matches!(&descriptor, Descriptor::Routine(routine) if routine.result.pg_type() == PgType::EventTrigger) {
             self.node.cluster.require(Feature::EVENT_TRIGGERS)?;
@@ -80,7 +77,7 @@ impl Ddl<'_> {
         if is_new && let Descriptor::Sequence(sequence) = &descriptor {
             crate::tables::sequence::notice_if_unordered(self, sequence);
         }
-        ownership::check_gated_roles(self, &mut descriptor)?;
+        version_5::check_gated_roles(self, &mut descriptor)?;
         self.check_base_types(&descriptor)?;
         Box::pin(row_type::admit_uses(self, &descriptor)).await?;
 
@@ -110,20 +107,6 @@ impl Ddl<'_> {
         Ok(())
     }
 
-    /// Refuses the first use of a base type that some nodes may not decode.
-    fn check_base_types(&self, descriptor: &Descriptor) -> Result<(), SqlError> {
-        let tests: [fn(PgType) -> bool; 2] = [PgType::needs_version_5, PgType::needs_version_6];
-        for (feature, is_new) in [VERSION_5_TYPES, VERSION_6_TYPES].into_iter().zip(tests) {
-            if let Err(gated) = self.node.cluster.require(feature)
-                && descriptor.has_type(is_new)
-                && !self.catalog().descriptor(descriptor.id()).is_some_and(|old| old.has_type(is_new))
-            {
-                return Err(gated);
-            }
-        }
-        Ok(())
-    }
-
     /// Keeps the default names of NOT NULL constraints from following a rename. Before their gate opens, no name is stored.
     fn settle_not_null_names(&self, descriptor: &mut Descriptor) {
         if let Descriptor::Table(table) = descriptor
@@ -131,7 +114,7 @@ impl Ddl<'_> {
         {
             table.keep_not_null_names(&old);
         }
-        self.clear_if_gated(descriptor, not_null::NOT_NULL_CONSTRAINTS, not_null::clear_names);
+        self.clear_if_gated(descriptor, not_null::NOT_NULL_CONSTRAINTS, version_5::clear_not_null_names);
     }
 
     /// Checks a table's VIRTUAL columns, and refuses the constraints that older nodes would enforce differently.
@@ -165,15 +148,6 @@ impl Ddl<'_> {
             // It may have been loaded already, with the span that it inherited from the index which it replaces.
             _ => table.primary.has_large_value_span || self.node.cluster.require(LARGE_VALUES).is_ok(),
         };
-    }
-
-    /// Removes a detail that older nodes would drop, unless a node whose gate opened earlier has stored it already.
-    fn clear_if_gated(&self, descriptor: &mut Descriptor, gate: Feature, clear: fn(&mut Descriptor) -> bool) {
-        if self.node.cluster.require(gate).is_err()
-            && !self.catalog().descriptor(descriptor.id()).is_some_and(|mut old| clear(&mut old))
-        {
-            clear(descriptor);
-        }
     }
 
     /// Writes a table, and returns it as the transaction now sees it.

@@ -4,12 +4,10 @@
 
 use std::sync::Arc;
 
-use kv_types::version::Feature;
 use sql_bind::normalize;
 use sql_catalog::{
-    Acl, CHECKPOINT_OID, CREATE_SUBSCRIPTION_OID, Catalog, Descriptor, Header, MAINTAIN_OID, MONITOR_OID, ObjectKind,
-    PUBLIC, Parent, Privileges, PublicationDescriptor, READ_ALL_SETTINGS_OID, READ_SERVER_FILES_OID,
-    ROLES_WITHOUT_EFFECT, RoleDescriptor, SUPERUSER_OID, Securable, WRITE_SERVER_FILES_OID, revoke,
+    Acl, Catalog, Descriptor, Header, ObjectKind, PUBLIC, Parent, Privileges, PublicationDescriptor, RoleDescriptor,
+    SUPERUSER_OID, Securable, revoke,
 };
 use sql_context::PostgresVersion;
 use sql_error::{SqlError, code};
@@ -19,8 +17,6 @@ use crate::context::{CommandTag, Ddl, done};
 use crate::host::OwnedWork;
 use crate::objects::dependents::drop_descriptors;
 use crate::objects::large_object::{self, change_large_object, drop_large_objects, reassign_large_objects};
-
-const NEW_ROLES: Feature = Feature::v6("using this predefined role");
 
 /// Resolves a role specification.
 pub(crate) fn role_of(ddl: &Ddl<'_>, role: &Owner) -> Result<Arc<RoleDescriptor>, SqlError> {
@@ -317,27 +313,4 @@ pub(crate) fn check_roles_exist(object: &mut Descriptor, catalog: &Catalog) -> R
 
 fn dropped(role: u32) -> SqlError {
     SqlError::new(code::UNDEFINED_OBJECT, format!("role {role} was concurrently dropped"))
-}
-
-/// Refuses to store a built-in role that the previous release lacks, until the upgrade is finalized.
-pub(crate) fn check_gated_roles(ddl: &Ddl<'_>, object: &mut Descriptor) -> Result<(), SqlError> {
-    let mut roles = object.named_roles();
-    if let Descriptor::Role(role) = object {
-        roles.push(role.id);
-        roles.extend(role.memberships.iter().flat_map(|membership| [membership.role, membership.grantor]));
-    }
-
-    if roles.contains(&READ_SERVER_FILES_OID) || roles.contains(&WRITE_SERVER_FILES_OID) {
-        ddl.node.cluster.require(Feature::BACKUP)?;
-    }
-    // Older nodes ignore the built-in membership of `pg_monitor`.
-    if roles.contains(&CHECKPOINT_OID)
-        || roles.contains(&MAINTAIN_OID)
-        || roles.contains(&CREATE_SUBSCRIPTION_OID)
-        || ROLES_WITHOUT_EFFECT.iter().any(|(id, _)| roles.contains(id))
-        || (roles.contains(&READ_ALL_SETTINGS_OID) && object.id() != MONITOR_OID)
-    {
-        ddl.node.cluster.require(NEW_ROLES)?;
-    }
-    Ok(())
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kv_types::version::Feature;
 use sql_bind::{Binder, Site, is_built_in, name_parts, normalize, routine_type};
-use sql_catalog::definition::{Reference, StoredDefinition};
+use sql_catalog::definition::StoredDefinition;
 use sql_catalog::pg_catalog::{Context, FunctionEntry, operators};
 use sql_catalog::{
     Acl, BuiltIn, Descriptor, Language, Parameter, ParameterMode, PlannerHints, Privileges, RoutineDescriptor,
@@ -24,6 +24,7 @@ use sqlparser::ast::ObjectName;
 
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
+use crate::legacy::version_4;
 use crate::objects::schema::schema_named;
 use crate::objects::temporary::place_object;
 use crate::setting_value::change_settings;
@@ -115,7 +116,7 @@ pub(crate) async fn create_routine(ddl: &mut Ddl<'_>, new: &NewRoutine) -> Resul
         ..placed
     };
     apply_options(ddl, &mut routine, &new.options)?;
-    gate_defaults(ddl, &routine)?;
+    version_4::gate_defaults(ddl, &routine)?;
     crate::routines::standard_body::resolve(ddl, &mut routine, &new.options)?;
 
     // Written before the body is checked, because the body may be recursive.
@@ -415,15 +416,6 @@ pub(crate) fn parameters_of(context: &Context, written: &[ParameterSyntax]) -> R
         Ok(Parameter { name, mode, ty, default })
     };
     written.iter().map(parameter).collect()
-}
-
-/// Nodes of version 4 cannot evaluate a default that calls a user's function.
-fn gate_defaults(ddl: &Ddl<'_>, routine: &RoutineDescriptor) -> Result<(), SqlError> {
-    let trees = routine.parameters.iter().filter_map(|parameter| parameter.default.as_ref()?.resolved());
-    if trees.flat_map(|tree| tree.references()).any(|reference| matches!(reference, Reference::Routine(_))) {
-        ddl.node.cluster.require(Feature::catalog_v5("a user-defined function in the default of a parameter"))?;
-    }
-    Ok(())
 }
 
 fn parameter_default(context: &Context, text: &str, ty: RoutineType) -> Result<StoredDefinition, SqlError> {

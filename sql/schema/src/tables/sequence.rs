@@ -15,6 +15,7 @@ use sql_types::{Names, PgType, from_sqlparser};
 use sqlparser::ast::{self, Expr, GeneratedAs, SequenceOptions};
 
 use crate::context::{CommandTag, Ddl, done};
+use crate::legacy::version_4;
 use crate::names::{check_relation_name, exists_already, resolve};
 use crate::objects::ownership::new_owner;
 use crate::objects::schema::new_schema;
@@ -144,28 +145,13 @@ pub(crate) async fn altered(
             return ddl.node.sequences.temporary.set(&new, state).map(|()| new);
         }
         if let Err(gated) = ddl.node.cluster.require(Feature::SEQUENCE_HANDOVER) {
-            let can_stay = can_keep_counter(&old, &new);
-            if !state.is_called && (!can_stay || new.increment != old.increment) {
-                new.restart(ddl.node.manager.allocate_id().await?, state.last_value);
-            } else if !can_stay {
-                return Err(gated);
-            }
-            return Ok(new);
+            return version_4::alter_sequence(ddl, &old, new, state, gated).await;
         }
 
         let handover = Box::pin(CounterHandover::begin(&ddl.node.sequences, &old, &mut new, state)).await?;
         ddl.state()?.handovers.push(handover);
     }
     Ok(new)
-}
-
-/// Whether an altered sequence can continue on its counter, as it must at cluster version 4.
-fn can_keep_counter(old: &SequenceDescriptor, new: &SequenceDescriptor) -> bool {
-    let step = old.counter().step;
-    // The value of a cycling sequence depends on its bounds and its increment.
-    let changes_cycle =
-        old.cycle && (old.min, old.max, old.increment, true) != (new.min, new.max, new.increment, new.cycle);
-    !changes_cycle && new.increment.checked_rem(step) == Some(0) && new.increment.signum() == step.signum()
 }
 
 /// The value that a RESTART clause asks for, if there is one.

@@ -1,13 +1,9 @@
 //! The number of dimensions that an array was declared with. As in PostgreSQL, it limits no value, but code generators read it
 //! from `attndims` and `typndims`.
 
-use kv_types::version::Feature;
-use sql_catalog::{Descriptor, TypeDescriptor};
+use sql_catalog::TypeDescriptor;
 use sql_types::Type;
 use sqlparser::ast::{ArrayElemTypeDef, DataType};
-
-/// Older nodes would drop the number. Until they are gone, it is not stored.
-pub(crate) const STORED: Feature = Feature::v6("the declared dimensions of an array");
 
 /// The number to store for a type that was written as `syntax`.
 pub(crate) fn declared(ty: &Type, mut syntax: &DataType) -> Option<u8> {
@@ -27,15 +23,4 @@ pub(crate) fn record(ty: &mut TypeDescriptor, position: usize, syntax: &DataType
 
     ty.array_dimensions.retain(|(other, _)| *other != id);
     ty.array_dimensions.extend(dimensions.map(|dimensions| (id, dimensions)));
-}
-
-/// Removes the numbers from a descriptor. Returns whether there were any.
-pub(crate) fn clear(descriptor: &mut Descriptor) -> bool {
-    match descriptor {
-        Descriptor::Table(table) => {
-            table.columns.iter_mut().filter_map(|column| column.array_dimensions.take()).count() > 0
-        }
-        Descriptor::Type(ty) => !std::mem::take(&mut ty.array_dimensions).is_empty(),
-        _ => false,
-    }
 }

@@ -2,23 +2,17 @@
 
 use kv_types::version::Feature;
 use sql_bind::{find_collation, normalize};
-use sql_catalog::definition::Reference;
 use sql_catalog::pg_catalog::Context;
 use sql_catalog::{
     Catalog, ColumnDescriptor, Descriptor, IndexDescriptor, Locale, PG_CATALOG_OID, TableDescriptor, TextRules,
-    TypeDefinition,
 };
 use sql_context::ObjectClass;
 use sql_error::{SqlError, code};
-use sql_types::text_search::{ENGLISH_CONFIGURATION, SIMPLE_CONFIGURATION};
-use sql_types::{Collation, KeyCollation, PgType};
+use sql_types::{Collation, KeyCollation};
 use sqlparser::ast;
 
 use crate::cluster::ClusterView;
 use crate::setting_value::setting_text;
-
-/// Older nodes would sort and index by bytes, and know only English.
-const LANGUAGES: Feature = Feature::catalog_v5("storing a linguistic collation or a text search language");
 
 /// Older nodes would drop the rules from descriptors, and compute other keys.
 pub(crate) const TEXT_RULES: Feature = Feature::v6("case folding by locale, and collations within partition keys");
@@ -147,8 +141,8 @@ pub(crate) fn follow_columns(
     Ok(changes_keys)
 }
 
-/// Refuses a column without a collation, and the collations and languages that older nodes cannot handle.
-pub(crate) fn check_storable(descriptor: &Descriptor, cluster: &dyn ClusterView) -> Result<(), SqlError> {
+/// Refuses a column without a collation.
+pub(crate) fn check_storable(descriptor: &Descriptor) -> Result<(), SqlError> {
     if let Descriptor::Table(table) = descriptor
         && let Some(column) = table.columns.iter().find(|column| column.collation == Collation::Indeterminate)
     {
@@ -156,80 +150,5 @@ pub(crate) fn check_storable(descriptor: &Descriptor, cluster: &dyn ClusterView)
             format!("no collation was derived for column \"{}\" with collatable type {}", column.label(), column.ty);
         return Err(SqlError::new("42P22", message).hint("Use the COLLATE clause to set the collation explicitly."));
     }
-    cluster.require(LANGUAGES).or_else(|gated| if uses_languages(descriptor) { Err(gated) } else { Ok(()) })
-}
-
-fn uses_languages(descriptor: &Descriptor) -> bool {
-    let is_new = |collation: Collation| matches!(collation, Collation::Other(_));
-    let is_declared = match descriptor {
-        Descriptor::Table(table) => {
-            let mut keys = table.all_indexes().flat_map(|index| &index.columns).map(|part| part.collation);
-            table.columns.iter().any(|column| is_new(column.collation))
-                || keys.any(|key| key.collator.is_some() || key.declared.is_some_and(is_new))
-        }
-        Descriptor::Type(ty) => {
-            ty.attributes().iter().any(|field| is_new(field.ty.collation))
-                || ty.domain().is_some_and(|domain| is_new(domain.over.collation))
-        }
-        Descriptor::Database(database) => {
-            database.locale.version().is_some() || !Locale::is_bytewise(&database.locale.ctype)
-        }
-        _ => false,
-    };
-
-    let trees = descriptor.stored_definitions().into_iter().filter_map(|definition| definition.resolved());
-    is_declared
-        || trees.flat_map(|tree| tree.references()).any(|used| match used {
-            Reference::Collation(_) => true,
-            Reference::Object(PgType::Regconfig, id) => ![SIMPLE_CONFIGURATION, ENGLISH_CONFIGURATION].contains(&id),
-            _ => false,
-        })
-}
-
-/// Removes the collations from a descriptor while older nodes may still read it. The previous release accepted and ignored
-/// them, so the statement must not fail. Returns a warning if a declared one was removed.
-pub(crate) fn remove_gated(
-    descriptor: &mut Descriptor,
-    catalog: &Catalog,
-    cluster: &dyn ClusterView,
-) -> Option<SqlError> {
-    let gated = cluster.require(Feature::STORED_COLLATIONS).err()?;
-    // Another node's gate may have opened first, and its collations must be kept.
-    if catalog.descriptor(descriptor.id()).is_some_and(|stored| {
-        let mut plain = stored.clone();
-        remove_collations(&mut plain);
-        plain != stored
-    }) {
-        return None;
-    }
-    remove_collations(descriptor)
-        .then(|| SqlError::new("01000", gated.message.clone()).detail("The default collation is used instead."))
-}
-
-/// Returns whether a declared collation or locale was removed.
-fn remove_collations(descriptor: &mut Descriptor) -> bool {
-    let mut is_lost = false;
-    let mut remove = |collation: &mut Collation| is_lost |= !std::mem::take(collation).is_default();
-    match descriptor {
-        Descriptor::Table(table) => {
-            for column in &mut table.columns {
-                if column.is_virtual() {
-                    column.collation = Collation::Default;
-                }
-                remove(&mut column.collation);
-                column.applies_collations = false;
-            }
-            for part in table.indexes.iter_mut().chain([&mut table.primary]).flat_map(|index| &mut index.columns) {
-                part.collation = KeyCollation::new(None, part.collation.collator);
-            }
-        }
-        Descriptor::Type(ty) => match &mut ty.definition {
-            TypeDefinition::Composite(fields) => fields.iter_mut().for_each(|field| remove(&mut field.ty.collation)),
-            TypeDefinition::Domain(domain) => remove(&mut domain.over.collation),
-            TypeDefinition::Enum(_) | TypeDefinition::Range(_) | TypeDefinition::Multirange(_) => {}
-        },
-        Descriptor::Database(database) => is_lost = !std::mem::take(&mut database.locale).is_default(),
-        _ => {}
-    }
-    is_lost
+    Ok(())
 }

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use sql_bind::name_parts;
 use sql_catalog::definition::{RangeKind, StoredDefinition};
 use sql_catalog::{Catalog, Command, EnabledRoles, RoutineVolatility, Table, ViewDefinition};
-use sql_error::stack::{KEPT_LEVELS_MAX, with_room};
-use sql_parser::parse_view;
 
 /// Functions whose result depends on who calls them, besides `has_*_privilege`.
 const IDENTITY_FUNCTIONS: [&str; 6] =
@@ -119,20 +116,13 @@ fn is_identity_function(name: &str) -> bool {
     IDENTITY_FUNCTIONS.contains(&name) || name.ends_with("_privilege")
 }
 
-/// How many FROM items of a view refer to this relation. In legacy text, all that have its name count.
+/// How many FROM items of a view refer to this relation.
 fn mentions(view: &ViewDefinition, relation: &Table) -> usize {
-    let statement = match &view.query {
+    match &view.query {
         StoredDefinition::Resolved(tree) => {
             let is_it = |kind: &RangeKind| matches!(kind, RangeKind::Relation { id, .. } if *id == relation.id);
-            return tree.ranges.iter().filter(|range| is_it(&range.kind)).count();
+            tree.ranges.iter().filter(|range| is_it(&range.kind)).count()
         }
-        StoredDefinition::Legacy(text) => parse_view(text),
-    };
-    let Some(tree) = statement.as_ref().ok().and_then(|statement| statement.ast()) else { return 0 };
-
-    with_room(KEPT_LEVELS_MAX, || {
-        sql_parser::count_relations(tree, |name| {
-            name_parts(name).is_ok_and(|parts| parts.last() == Some(&relation.name))
-        })
-    })
+        StoredDefinition::Legacy(text) => crate::legacy::mentions(text, relation),
+    }
 }

@@ -10,7 +10,7 @@ use crate::Running;
 const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this JSON path");
 
 /// Refuses a new row with such a value until the upgrade is finalized.
-pub(super) fn check_storable(running: &Running, table: &Table, row: &[Datum]) -> Result<(), SqlError> {
+pub(crate) fn check_storable(running: &Running, table: &Table, row: &[Datum]) -> Result<(), SqlError> {
     let may_hold_one = |ty: PgType| {
         matches!(ty.element().unwrap_or(ty), PgType::Interval | PgType::JsonPath) || ty.user_oid().is_some()
     };

@@ -5,8 +5,8 @@
 use sql_functions::Resolved;
 use sql_types::PgType;
 
-use super::ExprBuilder;
 use crate::errors::Result;
+use crate::expressions::ExprBuilder;
 use crate::tree::Expr;
 
 impl ExprBuilder<'_> {

@@ -11,6 +11,9 @@
 //! - `old_until_finalized`: no tree is stored before version 5.
 //! - A statement does not change the meaning of stored text. Text that it would affect is replaced.
 //! - Text that does not resolve stays as it is, and does not affect other definitions.
+//!
+//! `text` can be deleted when the oldest supported cluster version is 5. The rest serves the stores of releases 0.1
+//! and 0.2, and can be deleted only once every store must have completed this migration.
 
 mod deep_jsonb;
 mod job;

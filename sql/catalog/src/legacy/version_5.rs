@@ -1,13 +1,11 @@
 //! The forms of a tree that nodes of cluster version 5 cannot read or would misread.
 
-use sql_types::PgType;
+use sql_types::{Folding, PgType, TypeSettings, parse_text};
 
-use super::constant::Constant;
-use super::node::{Callee, Node, NodeId, NodeKind};
-use super::query::{Body, Cte};
-use super::range::{Range, RangeKind};
-use super::tree::Tree;
-use super::write::{SetClause, Write, WriteAction};
+use crate::Catalog;
+use crate::definition::{
+    Body, Callee, Constant, Cte, Node, NodeId, NodeKind, Range, RangeKind, SetClause, Tree, Write, WriteAction,
+};
 
 impl Tree {
     /// Whether storing it must wait for cluster version 6, apart from the built-in objects that it names. The caller
@@ -138,6 +136,23 @@ impl Tree {
             }
         }
         true
+    }
+}
+
+impl Catalog {
+    /// Whether a constant is or contains a value that nodes of cluster version 5 would misread.
+    pub fn is_newer_constant(&self, constant: &Constant, ty: PgType) -> bool {
+        let value = match constant {
+            // The literal under a cast is text, whatever the type.
+            Constant::Text(text) => parse_text(
+                text,
+                ty,
+                -1,
+                &TypeSettings { user_types: self.user_types().clone(), ..TypeSettings::default() },
+            ),
+            _ => self.constant_value(constant, ty, Folding::default()),
+        };
+        value.is_ok_and(|value| value.is_newer_than_postgres_15())
     }
 }
 

@@ -3,7 +3,7 @@
 
 use sql_types::PgType;
 
-use super::{IndexDescriptor, TableDescriptor};
+use crate::{IndexDescriptor, TableDescriptor};
 
 impl TableDescriptor {
     /// The position of the first column of an index whose values can contain jsonb.
@@ -23,13 +23,5 @@ impl TableDescriptor {
     /// Whether the scan found one in this index. Rebuilding the index resets that.
     pub fn has_deep_jsonb(&self, index: &IndexDescriptor) -> bool {
         self.deep_jsonb_indexes.as_ref().is_some_and(|ids| ids.contains(&index.index_id))
-    }
-
-    /// How many leading columns of an index can narrow a search.
-    pub fn searchable_columns(&self, index: &IndexDescriptor) -> usize {
-        if index.has_outdated_keys() {
-            return index.implicit_columns;
-        }
-        self.has_deep_jsonb(index).then(|| self.first_jsonb_column(index)).flatten().unwrap_or(index.columns.len())
     }
 }

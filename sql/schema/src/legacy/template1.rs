@@ -1,4 +1,6 @@
 //! Creates `template1` in a cluster that an earlier release has initialized.
+//!
+//! Releases 0.1 and 0.2 had no such database. This can be deleted only once every store must have run it.
 
 use std::sync::Arc;
 use std::time::Duration;

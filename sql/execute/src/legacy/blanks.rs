@@ -7,7 +7,7 @@ use sql_types::Datum;
 use crate::Running;
 
 /// Drops such blanks from a new row, as the previous release did, until the upgrade is finalized.
-pub(super) fn drop_if_gated(running: &Running, table: &Table, row: &mut [Datum]) {
+pub(crate) fn drop_if_gated(running: &Running, table: &Table, row: &mut [Datum]) {
     for (column, value) in table.columns.iter().zip(row) {
         let may_store_blanks = (column.ty.is_blank_padded() && column.typmod < 0) || column.ty.user_oid().is_some();
         if may_store_blanks

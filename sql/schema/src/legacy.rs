@@ -1,0 +1,12 @@
+//! DDL code that only earlier releases and their catalogs need.
+//!
+//! | Module | Needed by | Can be deleted |
+//! |---|---|---|
+//! | [`version_4`] | Nodes of release 0.2 | When the oldest supported cluster version is 5 |
+//! | [`version_5`] | Nodes of release 0.3 | When the oldest supported cluster version is 6 |
+//! | [`migration`], [`template1`] | Stores of releases 0.1 and 0.2 | Only once every store must have run them |
+
+pub(crate) mod migration;
+pub(crate) mod template1;
+pub(crate) mod version_4;
+pub(crate) mod version_5;
