@@ -1,4 +1,4 @@
-//! The documents say what is so: the table of invariants, and the code index.
+//! The documents say what is so: the table of invariants, the code index, and the table of legacy modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use crate::tokens::{Token, introduces_item, tokenize};
 
 const INVARIANTS: &str = "docs/internals/invariants.md";
 const CODE_INDEX: &str = "docs/internals/code-index.md";
+const VERSIONS: &str = "docs/internals/versions.md";
 
 #[test]
 fn every_invariant_is_checked_by_its_name() {
@@ -65,6 +66,23 @@ fn the_index_says_where_things_are() {
         }
     }
     assert_none(&wrong);
+}
+
+#[test]
+fn every_legacy_module_is_listed() {
+    let target = |row: &Vec<String>| resolve(Path::new(VERSIONS), row[0].split_once("](")?.1.trim_end_matches(')'));
+    let listed: BTreeSet<PathBuf> = table_rows(VERSIONS).iter().filter_map(target).collect();
+
+    let is_legacy = |source: &&Source| source.path.ends_with("/legacy.rs") && !source.lies_among_tests();
+    let modules: Vec<&Source> = sources().iter().filter(is_legacy).collect();
+    assert!(!modules.is_empty(), "no legacy module was found");
+
+    let unlisted: Vec<String> = modules
+        .iter()
+        .filter(|source| !listed.contains(Path::new(&source.path)))
+        .map(|source| format!("{} is missing from the table of legacy modules in {VERSIONS}", source.path))
+        .collect();
+    assert_none(&unlisted);
 }
 
 /// The cells of all tables of a page, without the header rows.
