@@ -121,6 +121,15 @@ pub(crate) struct Rows {
     outputs: Vec<Output>,
 }
 
+/// The number of entries of each kind in a tree.
+#[derive(Clone, Copy)]
+struct TreeSize {
+    nodes: usize,
+    queries: usize,
+    ranges: usize,
+    windows: usize,
+}
+
 impl<'a> Resolver<'a> {
     /// Calls `resolve` with a resolver that follows the rules of `rules`.
     pub fn run<T>(
@@ -145,6 +154,21 @@ impl<'a> Resolver<'a> {
             return Ok(resolved);
         }
         attempt(true)
+    }
+
+    fn tree_size(&self) -> TreeSize {
+        let Tree { nodes, queries, ranges, windows, .. } = &self.tree;
+        TreeSize { nodes: nodes.len(), queries: queries.len(), ranges: ranges.len(), windows: windows.len() }
+    }
+
+    /// Removes the entries that were added since the tree had this size.
+    fn truncate_tree(&mut self, size: TreeSize) {
+        self.tree.nodes.truncate(size.nodes);
+        self.tree.queries.truncate(size.queries);
+        self.tree.ranges.truncate(size.ranges);
+        self.tree.windows.truncate(size.windows);
+        self.positions.retain(|(node, _)| node.0 < size.nodes);
+        self.exprs.observed.iter_mut().for_each(|observed| _ = observed.coercions.split_off(&NodeId(size.nodes)));
     }
 
     fn new(rules: &ExprBuilder<'a>, input: Input<'a>, infers_types: bool) -> Self {

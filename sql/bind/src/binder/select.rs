@@ -40,25 +40,46 @@ impl Binder<'_> {
         self.exprs.inlines = inlines;
         ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;
+        let mut unused_sets = if locked.is_empty() { self.bind_unused_windows(tree, select) } else { Vec::new() };
+
         let scope = self.scope();
         let (mut windows, mut sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.set_functions));
-        if grouping.is_written || select.having.is_some() || !scope.aggregates.is_empty() || !scope.groupings.is_empty()
-        {
+        let unused_aggregates = std::mem::take(&mut scope.unused_aggregates);
+        let is_grouped = grouping.is_written
+            || select.having.is_some()
+            || !scope.aggregates.is_empty()
+            || !scope.groupings.is_empty();
+        if is_grouped || !unused_aggregates.is_empty() {
             rel = expand(rel, take_used(&mut sets, grouping.keys.exprs().flat_map(Expr::columns).collect()));
             let later: Vec<ColumnId> =
-                windows.iter().map(|(id, _)| *id).chain(sets.iter().map(|(id, _)| *id)).collect();
+                windows.iter().map(|(id, _)| *id).chain(sets.iter().chain(&unused_sets).map(|(id, _)| *id)).collect();
             let exprs = outputs.iter_mut().map(|output| &mut output.expr).chain(&mut having).chain(ordering.exprs());
             let calls =
                 windows.iter_mut().flat_map(|(_, call)| call.exprs()).chain(sets.iter_mut().map(|(_, call)| call));
-            exprs.chain(calls).try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
-            rel = self.aggregate(rel, grouping)?.filter(having);
+            let exprs = Vec::from_iter(exprs.chain(calls));
+
+            if is_grouped || (locked.is_empty() && self.need_no_group_keys(&exprs, &later)) {
+                exprs.into_iter().try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
+                // Only a set-returning function needs the value of an unused aggregate.
+                if !unused_sets.is_empty() {
+                    self.scope().aggregates.extend(unused_aggregates);
+                }
+                if unused_sets.iter_mut().any(|(_, call)| self.regroup(call, &mut grouping, &later).is_err()) {
+                    unused_sets.clear();
+                }
+                rel = self.aggregate(rel, grouping)?.filter(having);
+            } else {
+                unused_sets.clear();
+            }
         }
         if !sets.is_empty() {
             let used = windows.iter_mut().flat_map(|(_, call)| call.exprs()).flat_map(|expr| expr.columns()).collect();
             rel = expand(rel, take_used(&mut sets, used));
         }
 
-        let (before, behind) = if ordering.depends_on(&sets) { (sets, Vec::new()) } else { (Vec::new(), sets) };
+        let expands_first = !unused_sets.is_empty() || ordering.depends_on(&sets);
+        sets.extend(unused_sets);
+        let (before, behind) = if expands_first { (sets, Vec::new()) } else { (Vec::new(), sets) };
         let rel = expand(self.windows(rel, windows), before);
         let Query { rel, mut outputs } =
             self.finish(tree, Query { rel, outputs }, ordering, |rel| expand(rel, behind), around)?;

@@ -62,6 +62,7 @@ impl<'a> Resolver<'a> {
         let locks = around.iter().flat_map(|query| &query.locks).enumerate();
         let locks = locks.map(|(index, lock)| self.lock(syntax, index, lock)).collect::<Result<_>>()?;
 
+        self.unused_windows()?;
         select.windows = self.scope().windows.iter().filter_map(|named| Some(named.resolved.as_ref()?.0)).collect();
         select.windows.sort();
         Ok((Query { order_by, locks, ..Body::Select(Box::new(select)).into() }, outputs))

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use sql_catalog::RoutineDescriptor;
-use sql_catalog::definition::{Call, CallSyntax, Callee, NodeId, NodeKind, QueryId, SubqueryKind};
+use sql_catalog::definition::{Call, CallSyntax, Callee, NodeKind, QueryId, SubqueryKind};
 use sql_parser::{FrameExclusion, Traversal};
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, Expr as Ast};
@@ -123,8 +123,7 @@ impl<'a> Resolver<'a> {
 
     /// The outputs have their types, and stand for no node.
     fn inner_query(&mut self, syntax: &'a ast::Query) -> Result<Rows> {
-        let tree = &self.tree;
-        let before = (tree.nodes.len(), tree.queries.len(), tree.ranges.len(), tree.windows.len());
+        let before = self.tree_size();
         let first_annotated = self.annotated.len();
 
         let Rows { id, mut outputs } = self.typed_query(syntax)?;
@@ -140,12 +139,7 @@ impl<'a> Resolver<'a> {
         };
 
         let id = same.id;
-        self.tree.nodes.truncate(before.0);
-        self.tree.queries.truncate(before.1);
-        self.tree.ranges.truncate(before.2);
-        self.tree.windows.truncate(before.3);
-        self.positions.retain(|(node, _)| node.0 < before.0);
-        self.exprs.observed.iter_mut().for_each(|observed| _ = observed.coercions.split_off(&NodeId(before.0)));
+        self.truncate_tree(before);
         Ok(Rows { id, outputs })
     }
 }

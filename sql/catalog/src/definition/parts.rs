@@ -1,7 +1,7 @@
 //! Walks the parts of a tree.
 
-use super::node::{NodeId, NodeKind, QueryId, RangeId, SortKey};
-use super::query::{Body, Grouping, Key, Query};
+use super::node::{NodeId, NodeKind, QueryId, RangeId, SortKey, Window, WindowId};
+use super::query::{Body, Grouping, Key, Query, Select};
 use super::range::RangeKind;
 use super::tree::Tree;
 use super::write::{SetClause, Write, WriteAction};
@@ -47,7 +47,12 @@ impl Tree {
         let mut parts = Parts::default();
         match part {
             Part::Node(id) => self.add_node(id, &mut parts),
-            Part::Query(id) => parts.query(&self[id]),
+            Part::Query(id) => {
+                parts.query(&self[id]);
+                if let Body::Select(select) = &self[id].body {
+                    self.unused_windows(select).for_each(|window| parts.window(window));
+                }
+            }
             Part::Range(id) => match &self[id].kind {
                 RangeKind::Owner | RangeKind::Sequence(_) | RangeKind::System { .. } | RangeKind::Cte(_) => {}
                 RangeKind::Relation { sample, .. } => {
@@ -63,6 +68,14 @@ impl Tree {
             },
         }
         parts.0
+    }
+
+    /// The entries of a WINDOW clause that no call names.
+    pub fn unused_windows(&self, select: &Select) -> impl Iterator<Item = &Window> {
+        let is_used = |id: WindowId| {
+            self.nodes.iter().any(|node| matches!(&node.kind, NodeKind::Call(call) if call.over == Some(id)))
+        };
+        select.windows.iter().filter(move |id| !is_used(**id)).map(|id| &self[*id])
     }
 
     /// Whether one of its writes names a column of its target, or the whole row, other than to assign to it.
@@ -84,9 +97,8 @@ impl Tree {
             NodeKind::Subquery(_, query) => parts.0.push(Part::Query(*query)),
             NodeKind::Call(call) => {
                 parts.nodes(keys(&call.order_by).into_iter().chain(keys(&call.within_group)).chain(call.filter));
-                if let Some(window) = call.over.map(|window| &self[window]) {
-                    parts.nodes(window.partition_by.iter().copied().chain(keys(&window.order_by)));
-                    parts.nodes(window.frame.iter().flat_map(|frame| frame.offsets()).flatten());
+                if let Some(window) = call.over {
+                    parts.window(&self[window]);
                 }
             }
             _ => {}
@@ -130,6 +142,11 @@ struct Parts(Vec<Part>);
 impl Parts {
     fn nodes(&mut self, ids: impl IntoIterator<Item = NodeId>) {
         self.0.extend(ids.into_iter().map(Part::Node));
+    }
+
+    fn window(&mut self, window: &Window) {
+        self.nodes(window.partition_by.iter().copied().chain(window.order_by.iter().map(|key| key.key)));
+        self.nodes(window.frame.iter().flat_map(|frame| frame.offsets()).flatten());
     }
 
     fn ranges(&mut self, ids: &[RangeId]) {
