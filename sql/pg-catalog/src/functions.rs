@@ -31,7 +31,8 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
     let id = oid_argument(arguments, 0).unwrap_or(0);
     let style = Style::pretty_if(arguments.last() == Some(&Datum::Bool(true)));
     let second = oid_argument(arguments, 1).unwrap_or(0);
-    let routine = context.catalog.routine(id).filter(|routine| routine.operator.is_none());
+    let routine = context.listed_routine(id).filter(|routine| routine.operator.is_none());
+    let routine = routine.as_ref();
     let identify = || ObjectId::from_arguments(arguments)?.identify(context);
 
     Ok(optional(match function {
@@ -58,10 +59,8 @@ pub fn print(function: PrintFunction, context: &Context, arguments: &[Datum]) ->
             context.catalog.table(id).and_then(|table| partition::constraint(context, table))
         }
         PrintFunction::Function if let Some(routine) = routine.filter(|routine| routine.aggregate.is_some()) => {
-            return Err(SqlError::new(
-                sql_error::code::WRONG_OBJECT_TYPE,
-                format!("\"{}\" is an aggregate function", routine.name),
-            ));
+            let message = format!("\"{}\" is an aggregate function", routine.name);
+            return Err(SqlError::new(sql_error::code::WRONG_OBJECT_TYPE, message));
         }
         PrintFunction::Function => routine.map(|routine| routine::routine_definition(context, routine)),
         PrintFunction::FunctionBody => routine.and_then(|routine| routine::standard_body(context, routine)),

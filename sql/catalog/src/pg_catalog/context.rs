@@ -4,6 +4,7 @@ mod extensions;
 mod objects;
 mod operator_classes;
 mod precedence;
+mod range_constructors;
 mod routines;
 mod statistics;
 mod user_types;
@@ -358,7 +359,7 @@ impl Names for Context {
     }
 
     fn is_overloaded(&self, name: &str) -> bool {
-        self.routines_called(name).len() > 1
+        self.routines_called(name).len() + self.constructors_called(name).len() > 1
     }
 
     fn signature_oid(&self, signature: &str) -> Option<u32> {
@@ -367,12 +368,14 @@ impl Names for Context {
                 .and_then(|(name, types)| function_taking(self.version(), &built_in_name(name)?, &types))
         };
         let member = || self.read_signature(signature).and_then(|(name, types)| self.find_member(name, Some(&types)));
-        self.routine_of_signature(signature).map(|routine| routine.id).or_else(built_in).or_else(member)
+        let stored = |name: &str| self.routines_called(name).into_iter().cloned().collect();
+        let constructor = || self.oid_by_signature(signature, |name| self.constructors_called(name));
+        self.oid_by_signature(signature, stored).or_else(built_in).or_else(member).or_else(constructor)
     }
 
     fn signature(&self, oid: u32) -> Option<String> {
-        if let Some(routine) = self.catalog.routine(oid) {
-            return Some(self.routine_signature(routine));
+        if let Some(routine) = self.listed_routine(oid) {
+            return Some(self.routine_signature(&routine));
         }
         let Some(name) = function_name(oid) else { return self.member_signature(oid) };
         written_signature(&quote_identifier(name), &function_inputs(oid)?)
@@ -408,7 +411,7 @@ impl Names for Context {
     }
 
     fn function_name(&self, oid: u32) -> Option<String> {
-        let of_user = self.catalog.routine(oid).map(|routine| self.routine_display_name(routine));
+        let of_user = self.listed_routine(oid).map(|routine| self.routine_display_name(&routine));
         of_user.or_else(|| function_name(oid).map(quote_identifier)).or_else(|| self.member_name(oid))
     }
 }

@@ -38,6 +38,7 @@ pub(super) fn pg_depend(table: &SystemTable, context: &Context) -> Vec<Row> {
 
     context.tables().for_each(|table| add_table(context, table, &mut all));
     add_others(context, &mut all);
+    add_range_constructors(context, &mut all);
     extensions.add_dependencies(&mut all);
 
     let mut rows =
@@ -113,6 +114,17 @@ fn add_others(context: &Context, all: &mut Vec<Dependency>) {
     let database = context.catalog.database_by_id(context.session.database_id);
     for defaults in database.into_iter().flat_map(|own| &own.default_privileges).filter(|own| own.schema_id != 0) {
         all.push((("pg_default_acl", defaults.id, 0), ("pg_namespace", defaults.schema_id, 0), 'a'));
+    }
+}
+
+/// pg_dump leaves out a constructor because of its internal dependency on its type.
+fn add_range_constructors(context: &Context, all: &mut Vec<Dependency>) {
+    for constructor in context.range_constructors() {
+        let own = ("pg_proc", constructor.id, 0);
+        let types = constructor.types().map(|ty| ty.pg_type()).filter(|ty| ty.user_oid().is_some());
+        all.extend(types.map(|ty| (own, ("pg_type", ty.oid(), 0), 'n')));
+        all.push((own, ("pg_namespace", constructor.schema_id, 0), 'n'));
+        all.push((own, ("pg_type", constructor.result.pg_type().oid(), 0), 'i'));
     }
 }
 

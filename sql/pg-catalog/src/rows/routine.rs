@@ -2,7 +2,7 @@
 
 use sql_catalog::Deferrability;
 use sql_catalog::pg_catalog::{Context, SystemTable};
-use sql_catalog::{Extension, PG_CATALOG_OID, Parameter, ParameterMode, RoutineDescriptor, SUPERUSER_OID};
+use sql_catalog::{Extension, Language, PG_CATALOG_OID, Parameter, ParameterMode, RoutineDescriptor, SUPERUSER_OID};
 use sql_context::Row;
 use sql_types::{Datum, PgType};
 
@@ -44,7 +44,7 @@ const PROC_COLUMNS: [&str; 27] = [
 
 pub(super) fn pg_proc(table: &SystemTable, context: &Context) -> Vec<Row> {
     let mut rows = Rows::new(table, PROC_COLUMNS);
-    context.routines().for_each(|routine| rows.push(proc_row(context, routine)));
+    context.listed_routines().for_each(|routine| rows.push(proc_row(context, &routine)));
     rows.finish()
 }
 
@@ -62,7 +62,7 @@ fn proc_row(context: &Context, routine: &RoutineDescriptor) -> [Datum; PROC_COLU
         oid(routine.schema_id),
         oid(routine.owner),
         oid(routine.language.entry().1),
-        Datum::Float4(hints.cost.unwrap_or(if routine.aggregate.is_some() { 1.0 } else { 100.0 })),
+        Datum::Float4(hints.cost.unwrap_or(if routine.language == Language::Internal { 1.0 } else { 100.0 })),
         Datum::Float4(hints.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
         oid(variadic
             .and_then(|parameter| sql_functions::Polymorphism::variadic_element(parameter.ty.pg_type()))

@@ -70,6 +70,14 @@ impl Context {
 
     /// Whether an unqualified name finds this routine.
     pub(in crate::pg_catalog) fn is_routine_visible(&self, routine: &RoutineDescriptor) -> bool {
+        if self.range_constructor(routine.id).is_some() {
+            let is_same =
+                |other: &RoutineDescriptor| other.name == routine.name && other.signature() == routine.signature();
+            let schemas =
+                Vec::from_iter(self.listed_routines().filter(|other| is_same(other)).map(|other| other.schema_id));
+            return self.function_schemas().into_iter().find(|id| schemas.contains(id)) == Some(routine.schema_id);
+        }
+
         let hides = |built_in: &Operator| built_in.symbol == routine.name && built_in.sides == routine.operand_oids();
         if (routine.operator.is_some() && operators().iter().any(hides)) || self.is_hidden_by_built_in(routine) {
             return false;
@@ -123,8 +131,22 @@ impl Context {
         }
     }
 
-    /// The routine of a name that is followed by the types of its inputs, in parentheses.
-    pub(in crate::pg_catalog) fn routine_of_signature(&self, text: &str) -> Option<&Arc<RoutineDescriptor>> {
+    /// The same for the constructors of range types.
+    pub(super) fn constructors_called(&self, text: &str) -> Vec<Arc<RoutineDescriptor>> {
+        let parts = qualified_name(text).unwrap_or_default();
+        let named = self.range_constructors().filter(|own| parts.last() == Some(&own.name));
+        match &parts[..] {
+            [.., schema, _] => named.filter(|own| self.schema_id_of(schema) == Some(own.schema_id)).collect(),
+            _ => named.filter(|own| self.is_routine_visible(own)).collect(),
+        }
+    }
+
+    /// The routine of a name that is followed by the types of its inputs, in parentheses. `called` gives those of a name.
+    pub(super) fn oid_by_signature(
+        &self,
+        text: &str,
+        called: impl Fn(&str) -> Vec<Arc<RoutineDescriptor>>,
+    ) -> Option<u32> {
         let (name, types) = signature(text)?;
         let is_it = |(ty, written): (RoutineType, &&str)| match ty {
             RoutineType::Row(id) => {
@@ -134,8 +156,9 @@ impl Context {
                 self.session.types.type_oid(written).or_else(|| self.user_type_oid(written)) == Some(ty.oid())
             }
         };
-        self.routines_called(name).into_iter().find(|routine| {
+        let found = called(name).into_iter().find(|routine| {
             routine.inputs().count() == types.len() && routine.signature().into_iter().zip(&types).all(is_it)
-        })
+        });
+        found.map(|routine| routine.id)
     }
 }

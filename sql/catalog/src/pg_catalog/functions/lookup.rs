@@ -22,7 +22,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     }),
     strict("pg_function_is_visible", PgType::Bool, (1, 1), |context, arguments| {
         let oid = oid_argument(arguments, 0).unwrap_or(0);
-        let of_user = context.catalog.routine(oid).map(|routine| context.is_routine_visible(routine));
+        let of_user = context.listed_routine(oid).map(|routine| context.is_routine_visible(&routine));
         of_user
             .or_else(|| function_name(oid).map(|_| true))
             .or_else(|| context.is_member_visible(oid))

@@ -243,8 +243,8 @@ fn on_object(context: &Context, arguments: &[Datum], kind: ObjectKind) -> Answer
         id = context.catalog.user_types().by_oid(id).and_then(PgType::element).map_or(id, PgType::oid);
     }
 
-    let found = context.catalog.descriptor(id);
-    match found.as_ref().and_then(|found| found.securable()) {
+    let (found, constructor) = (context.catalog.descriptor(id), context.range_constructor(id));
+    match found.as_ref().and_then(|found| found.securable()).or(constructor.as_ref().map(|own| own.securable())) {
         Some(object) if object.kind == kind || (kind, object.kind) == (ObjectKind::Table, ObjectKind::Sequence) => {
             has_one(&roles, &[object], kind, &arguments[1])
         }

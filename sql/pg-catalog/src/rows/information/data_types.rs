@@ -72,7 +72,7 @@ fn for_each_use(context: &Context, visit: Visit<'_>) {
         }
     }
 
-    for routine in usable(context) {
+    for routine in &Vec::from_iter(usable(context)) {
         let parameters = (1..).zip(routine.parameters.iter().map(|parameter| parameter.ty.pg_type()));
         for (number, ty) in parameters.chain((!routine.is_procedure).then(|| (0, routine.result.pg_type()))) {
             visit(routine.schema_id, specific_name(routine), "ROUTINE", number, ty);

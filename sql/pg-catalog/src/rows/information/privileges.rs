@@ -111,7 +111,7 @@ pub(super) fn routine_privileges(table: &SystemTable, context: &Context) -> Vec<
         "routine_name",
     ];
     let mut rows = Rows::new(table, names);
-    for routine in context.routines() {
+    for routine in &Vec::from_iter(context.listed_routines()) {
         for [by, to, what, passes] in grants(table, context, routine.securable(), Privileges::EXECUTE) {
             let (specific, place) = (super::routines::specific_name(routine), schema(context, routine.schema_id));
             rows.push([

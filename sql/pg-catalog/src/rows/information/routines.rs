@@ -19,10 +19,10 @@ pub(super) fn specific_name(routine: &RoutineDescriptor) -> Datum {
     text(format!("{}_{}", routine.name, routine.id))
 }
 
-pub(super) fn usable(context: &Context) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+pub(super) fn usable(context: &Context) -> impl Iterator<Item = Arc<RoutineDescriptor>> {
     let roles = context.roles();
     context
-        .routines()
+        .listed_routines()
         .filter(move |routine| roles.has(routine.owner) || roles.may(routine.securable(), Privileges::EXECUTE))
 }
 
@@ -56,7 +56,7 @@ pub(super) fn routines(table: &SystemTable, context: &Context) -> Vec<Row> {
         ("is_udt_dependent", yes_or_no(false)),
     ];
     let (mut rows, roles) = (Rows::new(table, names).with_fixed(table, fixed), context.roles());
-    for routine in usable(context) {
+    for routine in &Vec::from_iter(usable(context)) {
         let of_function = |value: Datum| if routine.is_procedure { Datum::Null } else { value };
         let [in_catalog, in_schema, ty] = type_identifier(context, routine.result.pg_type()).map(of_function);
         rows.push([
@@ -100,7 +100,7 @@ pub(super) fn parameters(table: &SystemTable, context: &Context) -> Vec<Row> {
     ];
     let mut rows =
         Rows::new(table, names).with_fixed(table, ["is_result", "as_locator"].map(|name| (name, yes_or_no(false))));
-    for routine in usable(context) {
+    for routine in &Vec::from_iter(usable(context)) {
         for (number, parameter) in (1..).zip(&routine.parameters) {
             let [in_catalog, in_schema, ty] = type_identifier(context, parameter.ty.pg_type());
             rows.push([
