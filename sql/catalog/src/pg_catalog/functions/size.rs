@@ -10,6 +10,9 @@ use crate::{Command, FIRST_INDEX_ID, IndexDescriptor, Table, WritePath};
 
 const DEFAULT_TABLESPACE_OID: u32 = 1663;
 
+/// Tells the file node of a primary index from that of its table, whose key span it shares. No index ID has this bit.
+const PRIMARY_INDEX_BIT: u32 = 1 << 31;
+
 /// The events that a relation may take, as `pg_relation_is_updatable` numbers them.
 const EVENTS: [(Command, i32); 3] = [(Command::Update, 1 << 2), (Command::Insert, 1 << 3), (Command::Delete, 1 << 4)];
 
@@ -52,7 +55,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 /// The `relfilenode` of a table or an index with this OID. It changes whenever the entries of `index` are rebuilt.
 pub fn file_node(table: &Table, index: &IndexDescriptor, oid: u32) -> Option<u32> {
     let has_rows = table.kind().has_storage() && !table.is_partitioned();
-    has_rows.then_some(if index.index_id == FIRST_INDEX_ID { oid } else { index.index_id })
+    has_rows.then_some(match index.index_id {
+        FIRST_INDEX_ID => oid,
+        id if id == table.primary.index_id && oid != table.id => id | PRIMARY_INDEX_BIT,
+        id => id,
+    })
 }
 
 fn file_node_of(context: &Context, oid: u32) -> Option<u32> {
@@ -67,8 +74,8 @@ fn file_node_of(context: &Context, oid: u32) -> Option<u32> {
 
 fn relation_of_file_node(context: &Context, node: u32) -> Option<u32> {
     let rebuilt = context.tables().find_map(|table| {
-        let index = table.all_indexes().find(|index| index.index_id == node)?;
-        Some(if index.index_id == table.primary.index_id { table.id } else { index.id })
+        let index = table.all_indexes().find(|index| index.index_id == node & !PRIMARY_INDEX_BIT)?;
+        Some(if node == table.primary.index_id { table.id } else { index.id })
     });
     Some(rebuilt.unwrap_or(node)).filter(|oid| file_node_of(context, *oid) == Some(node))
 }
