@@ -88,6 +88,26 @@ async fn a_sequence_keeps_its_counter_until_finalization() -> Result<()> {
 }
 
 #[tokio::test]
+async fn cluster_records_no_index_until_finalization() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    tar(directory.path(), "-xf", &fixtures().join("format-4-lenient.tar.xz"), &[])?;
+    let node = Node::start(&directory.path().join("data")).await?;
+    let client = node.connect().await?;
+    client.batch_execute("set cluster setting cluster.preserve_downgrade_option = '4'").await?;
+    client.batch_execute("create table sorted (id int primary key)").await?;
+
+    let cluster = "cluster sorted using sorted_pkey;
+        select indisclustered from pg_index where indrelid = 'sorted'::regclass";
+    assert_eq!(rows(&client, cluster).await?, ["f"]);
+
+    client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
+    client.batch_execute("set cluster setting version = '6'").await?;
+    assert_eq!(rows(&client, cluster).await?, ["t"]);
+    drop(client);
+    node.stop().await
+}
+
+#[tokio::test]
 async fn definitions_follow_renames_before_finalization() -> Result<()> {
     check_renames(false).await
 }

@@ -8,7 +8,7 @@ use sqlparser::ast::{self, ObjectName};
 
 use crate::dml::Preparable;
 use crate::{
-    ChannelStatement, ConnectionAction, CopySource, CopyStatement, CursorStatement, Explain, Explained,
+    ChannelStatement, ConnectionAction, CopySource, CopyStatement, CursorStatement, Explain, Explained, Maintained,
     ScheduleStatement, SessionsStatement, Set, Statement, StatementKind, TableStatement, TwoPhaseAction, ZoneTarget,
 };
 
@@ -159,6 +159,8 @@ impl Statement {
             Kind::Execute(_) => Properties { may_change_rows: true, is_audited: false, ..ADMINISTRATION },
             Kind::Channel(_) => Properties { changes_session: true, ..PLAIN },
             Kind::Maintenance { tag: "CHECKPOINT", .. } => Properties { right: Some(Right::Checkpoint), ..SESSION },
+            // It records the clustered index, which PostgreSQL also allows in a read-only transaction.
+            Kind::Maintenance { objects, .. } if matches!(objects[..], [Maintained::Index(..)]) => LOOKUP,
             Kind::ShowSetting { .. } | Kind::Analyze { .. } | Kind::Maintenance { .. } => SESSION,
 
             Kind::Table(table) => {

@@ -1,6 +1,7 @@
-//! ANALYZE and VACUUM, which both refresh statistics. CLUSTER and its like do nothing, but what they name must exist.
+//! ANALYZE and VACUUM, which both refresh statistics. CLUSTER and its like move no rows, but what they name must exist.
 //!
-//! All of them wait for the table locks that conflict with SHARE UPDATE EXCLUSIVE, and hold none themselves.
+//! All of them wait for the table locks that conflict with SHARE UPDATE EXCLUSIVE, and hold none themselves, except
+//! that CLUSTER locks a table whose clustered index it changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +79,7 @@ impl Session {
         done(tag)
     }
 
-    /// Executes a statement that has nothing to do, for the reason `why`.
+    /// Executes a statement that has no rows to process, for the reason `why`.
     pub(super) async fn maintain(&mut self, tag: &str, why: &str, objects: &[Maintained]) -> Result<(), SqlError> {
         self.find_maintained(objects).await?;
         self.check_maintainer(objects)?;
@@ -86,7 +87,14 @@ impl Session {
             wait_for_tables(self, objects, false).await?;
         }
 
-        self.notice(format!("{tag} does nothing: {why}"));
+        match objects {
+            // A transaction that reads the past cannot change the catalog.
+            [Maintained::Index(table, index)] if self.open.as_of.is_none() => {
+                Box::pin(self.ddl().cluster_using(table, index)).await?;
+                self.notice(format!("{tag} moves no rows: {why}"));
+            }
+            _ => self.notice(format!("{tag} does nothing: {why}")),
+        }
         Ok(())
     }
 
