@@ -50,6 +50,7 @@ use crate::tables::alter::constraint::{
 use crate::tables::alter::identity::alter_identity;
 use crate::tables::alter::locality::set_locality;
 use crate::tables::alter::rename::{rename_column, rename_table, set_schema};
+use crate::tables::build::vector_index::check_vector_options;
 use crate::tables::index::{add_index, rename_index};
 use crate::tables::sequence::alter_sequence;
 use crate::tables::trigger::set_firing;
@@ -85,6 +86,7 @@ pub(crate) async fn alter_table(
             SqlError::new(code::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", parts.join(".")))
         })?;
         changes.iter().try_for_each(|change| tuning::tune_index(index, &mut table.columns, change, &ddl.activity))?;
+        check_vector_options(index)?;
         return ddl.put_table(table).await.and(done(tag));
     }
 

@@ -9,7 +9,7 @@ mod locality;
 mod not_null;
 mod partition_key;
 mod repeated_keys;
-mod vector_index;
+pub(crate) mod vector_index;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -41,7 +41,7 @@ impl TableBuilder<'_> {
         }
 
         check_dimensions(vectors, name)?;
-        check_options(index)?;
+        check_vector_options(index)?;
         self.vector_index_gate.clone()
     }
 }
@@ -67,7 +67,8 @@ fn check_dimensions(column: &ColumnDescriptor, method: &str) -> Result<(), SqlEr
     }
 }
 
-fn check_options(index: &IndexDescriptor) -> Result<(), SqlError> {
+/// Checks the storage parameters against each other.
+pub(crate) fn check_vector_options(index: &IndexDescriptor) -> Result<(), SqlError> {
     if index.numeric_option("ef_construction").unwrap_or(64.0) < 2.0 * index.numeric_option("m").unwrap_or(16.0) {
         let message = "ef_construction must be greater than or equal to 2 * m";
         return Err(SqlError::new(code::INVALID_PARAMETER_VALUE, message));
