@@ -1,7 +1,6 @@
 //! Typing and name resolution for the definitions that releases 0.1 and 0.2 stored.
 //!
-//! [`text`] can be deleted only after a migration that leaves no SQL text in catalogs and backups, and [`index`] only
-//! after one that rebuilds those releases' expression indexes.
+//! This stays for as long as their stores, and backups with their text or expression indexes, must open.
 
 mod index;
 pub(crate) mod text;

@@ -4,8 +4,8 @@
 //!
 //! Invariants: the result does not depend on who asks; text that does not resolve is left as it is.
 //!
-//! Releases 0.1 and 0.2 stored such text. This can be deleted only after a migration that leaves none: text that does not
-//! resolve stays in the catalog, and backups may contain it.
+//! Releases 0.1 and 0.2 stored such text. This stays for as long as their stores, and backups with their text,
+//! must open.
 
 mod literals;
 

@@ -3,10 +3,9 @@
 //! | Module | Needed by | Can be deleted |
 //! |---|---|---|
 //! | [`version_4`] | Nodes of release 0.2 | When the oldest supported cluster version is 5 |
-//! | [`version_5`] | Nodes of release 0.3 | When the oldest supported cluster version is 6 |
-//! | [`migration`], [`template1`] | Stores of releases 0.1 and 0.2 | Only once every store must have run them |
+//! | [`version_5`] | Nodes and jobs of release 0.3 | When the oldest supported cluster version is 6; see the module |
+//! | [`migration`] | Stores of releases 0.1 and 0.2, and backups with their text | Never |
 
 pub(crate) mod migration;
-pub(crate) mod template1;
 pub(crate) mod version_4;
 pub(crate) mod version_5;

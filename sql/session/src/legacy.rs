@@ -1,7 +1,7 @@
 //! Inspects the views that are stored as SQL text.
 //!
-//! Releases 0.1 and 0.2 stored such text. This can be deleted only after a migration that leaves none: text that does not
-//! resolve stays in the catalog, and backups may contain it.
+//! Releases 0.1 and 0.2 stored such text. This stays for as long as their stores, and backups with their text,
+//! must open.
 
 use sql_bind::name_parts;
 use sql_catalog::Table;

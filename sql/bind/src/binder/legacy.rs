@@ -1,6 +1,6 @@
 //! The binder's entry points for the SQL text and the expression indexes of releases 0.1 and 0.2.
 //!
-//! They can be deleted only after a migration, together with [`crate::legacy`].
+//! They stay for as long as [`crate::legacy`] does.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Finds the descriptors that still store definitions as SQL text.
 //!
-//! Releases 0.1 and 0.2 stored such text. This can be deleted only after a migration that leaves none: text that does not
-//! resolve stays in the catalog, and backups may contain it.
+//! Releases 0.1 and 0.2 stored such text. This stays for as long as their stores, and backups with their text,
+//! must open.
 
 use super::Catalog;
 use crate::definition::StoredDefinition;

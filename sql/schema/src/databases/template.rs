@@ -1,9 +1,12 @@
-//! CREATE DATABASE … TEMPLATE.
+//! CREATE DATABASE … TEMPLATE, and `template1` for upgraded clusters.
 //!
 //! The statement's own transaction writes the template's descriptors under new OIDs, and its rows as of one snapshot.
 //! The copy therefore appears whole or not at all.
 
 mod rows;
+mod upgrade;
+
+pub use upgrade::add_template1;
 
 use kv_types::version::Feature;
 use sql_bind::normalize;

@@ -12,8 +12,8 @@
 //! - A statement does not change the meaning of stored text. Text that it would affect is replaced.
 //! - Text that does not resolve stays as it is, and does not affect other definitions.
 //!
-//! `text` can be deleted when the oldest supported cluster version is 5. The rest serves the stores of releases 0.1
-//! and 0.2, and can be deleted only once every store must have completed this migration.
+//! `text::print` can be deleted when the oldest supported cluster version is 5. The rest stays: text that does not resolve
+//! outlives the job, and a restore can bring text into any cluster.
 
 mod deep_jsonb;
 mod job;

@@ -1,7 +1,7 @@
 //! Keeps descriptors readable by nodes of release 0.3 and earlier, while the cluster is at version 4 or 5.
 //!
-//! This can be deleted when the oldest supported cluster version is 6. [`keys_being_added`] also needs the schema
-//! changes that began before then to have ended.
+//! This can be deleted when the oldest supported cluster version is 6. [`keys_being_added`] must stay until no
+//! descriptor revision that a backup can read has a job from version 5.
 
 use kv_types::version::Feature;
 use sql_catalog::definition::{CallSyntax, Callee, NodeKind, Range, RangeKind, StoredDefinition, Tree};

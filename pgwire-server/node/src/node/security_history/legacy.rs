@@ -1,6 +1,6 @@
-//! Detects that release 0.2, which keeps no security history, has run the store after a rollback.
+//! Mirrors the clock ceiling, which shows that release 0.2 has run the store after a rollback: it keeps no security history.
 //!
-//! This can be deleted when the oldest supported cluster version is 5.
+//! This can be deleted when the oldest supported cluster version is 5. The comparison in the parent module must stay.
 
 use std::io;
 

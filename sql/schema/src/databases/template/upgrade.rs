@@ -1,6 +1,4 @@
-//! Creates `template1` in a cluster that an earlier release has initialized.
-//!
-//! Releases 0.1 and 0.2 had no such database. This can be deleted only once every store must have run it.
+//! Creates `template1` if it was dropped, or if an earlier release has initialized the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
