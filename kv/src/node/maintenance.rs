@@ -65,6 +65,8 @@ struct State {
     cold: BTreeMap<u64, Timestamp>,
     /// Where the log of each range that could hibernate ends, and since when.
     still: BTreeMap<u64, (u64, Timestamp)>,
+    /// The latest term in which each range's lease was to move while a voter was silent, and since when.
+    transfer_wanted: BTreeMap<u64, (u64, Timestamp)>,
     /// How the learners of ranges led here do.
     learners: Learners,
     /// What is left of this node's share of moves, and of which period it is.
@@ -90,18 +92,19 @@ impl Maintenance {
         state.collected.retain(|range, _| is_held(*range));
         state.cold.retain(|range, _| is_held(*range));
         state.still.retain(|range, _| is_held(*range));
+        state.transfer_wanted.retain(|range, _| is_held(*range));
         state.asks.retain(|range, _| is_held(*range));
         state.past.retain(|range, _| is_held(*range));
     }
 
     /// A range's log ends at this index now: since when it does.
     pub(super) fn still_since(&self, range_id: u64, index: u64, now: Timestamp) -> Timestamp {
-        let mut state = self.state.lock();
-        let still = state.still.entry(range_id).or_insert((index, now));
-        if still.0 != index {
-            *still = (index, now);
-        }
-        still.1
+        unchanged_since(&mut self.state.lock().still, range_id, index, now)
+    }
+
+    /// When this was first called for a range in this term.
+    pub(super) fn transfer_wanted_since(&self, range_id: u64, term: u64, now: Timestamp) -> Timestamp {
+        unchanged_since(&mut self.state.lock().transfer_wanted, range_id, term, now)
     }
 
     /// Whether the directory is known to have this generation, as of lately.
@@ -175,6 +178,20 @@ impl Maintenance {
         }
         is_due
     }
+}
+
+/// Notes a range's current value, and returns since when it has had it.
+fn unchanged_since(
+    known: &mut BTreeMap<u64, (u64, Timestamp)>,
+    range_id: u64,
+    value: u64,
+    now: Timestamp,
+) -> Timestamp {
+    let entry = known.entry(range_id).or_insert((value, now));
+    if entry.0 != value {
+        *entry = (value, now);
+    }
+    entry.1
 }
 
 impl Shared {

@@ -96,7 +96,6 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
     let mut pause = PAUSE_MIN;
     let mut may_be_outdated = !crate::keys::is_system(&held.replica.descriptor().start);
     let mut transfer_slot = None;
-    let settled_at = shared.wall_now().plus(FAILOVER_REST);
     let neighbour = shared.cold_neighbour(&held.replica).await;
     if neighbour.is_some() {
         hear_followers(held).await;
@@ -112,10 +111,10 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         };
         let view = RangeView { cold_neighbour: neighbour.clone(), ..view };
         let mut decision = placement::decide(&view, &cluster);
-        if moves_lease(&decision.action, &view) && has_silent_voter(&view, &status) && shared.wall_now() < settled_at {
+        if moves_lease(&decision.action, &view) && may_have_failed_over(shared, &view, &status) {
             decision.action = Action::Wait;
         }
-        transfer_slot.take_if(|_| !matches!(decision.action, Action::TransferLease { .. }));
+        transfer_slot.take_if(|_| !moves_lease(&decision.action, &view));
         match &decision.action {
             Action::Nothing => break,
             Action::Wait => {
@@ -137,7 +136,7 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
                 }
             }
             // The decision is made again after the wait, since nodes may have failed meanwhile.
-            Action::TransferLease { .. } if transfer_slot.is_none() => {
+            action if moves_lease(action, &view) && transfer_slot.is_none() => {
                 transfer_slot = tokio::time::timeout(SLOT_WAIT, shared.lease_transfers.acquire()).await.ok();
             }
             action if is_optional(action, &view, &cluster) && !shared.take_move(&cluster, &view, action) => {
@@ -160,8 +159,11 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
         }
     }
     drop(transfer_slot);
+    tidy_up(shared, held).await;
+}
 
-    // The directory can wait while replicas are on the move; it only lags.
+/// The work that waits while replicas are on the move: the directory only lags meanwhile.
+async fn tidy_up(shared: &Shared, held: &Held) {
     enter(shared, held).await;
     gc_queue::process(shared, held).await;
     if needs_entry(shared, held) {
@@ -188,8 +190,12 @@ fn moves_lease(action: &Action, range: &RangeView) -> bool {
     }
 }
 
-fn has_silent_voter(range: &RangeView, status: &GroupStatus) -> bool {
+/// Whether a voter is silent, and this leader first wanted to move its lease less than [`FAILOVER_REST`] ago.
+fn may_have_failed_over(shared: &Shared, range: &RangeView, status: &GroupStatus) -> bool {
+    let now = shared.wall_now();
     status.voters.keys().any(|voter| voter.0 != range.leader && !is_answering_voter(status, *voter))
+        && now
+            < shared.maintenance.transfer_wanted_since(range.descriptor.range_id, status.term, now).plus(FAILOVER_REST)
 }
 
 /// Whether an action only improves the balance, and so waits for its turn. What a zone asks for does not.
