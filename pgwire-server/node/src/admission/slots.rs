@@ -8,8 +8,8 @@
 //! hold all slots, because their transactions may be much longer than its own.
 //!
 //! A long queue is served newest first. In arrival order every transaction would wait for the whole queue, and all answers
-//! would be late. [`Patience`] bounds how long a waiter can be passed. Where only some waiters have a `max_wait`, the smaller
-//! group is never passed: a flood from one kind of client would otherwise shut out the other kind.
+//! would be late. [`Patience`] bounds how long a waiter can be passed. Waiters with and without a `max_wait` take
+//! turns in a long queue, since a flood from one kind of client would otherwise shut out the other kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -94,6 +94,10 @@ struct Queue {
     waiters: BTreeMap<u64, Waiter>,
     /// The waiters that may no longer be passed, as of the last tick. Some may have left since.
     due: BTreeSet<u64>,
+    /// The waiters without and with a `max_wait`. Some may have left since the last tick.
+    by_kind: [BTreeSet<u64>; 2],
+    /// The index of the kind that was served last.
+    last_kind: usize,
 }
 
 struct Holder {
@@ -135,7 +139,9 @@ impl Slots {
         }
 
         let (admit, turn) = oneshot::channel();
-        self.queues.entry(claimant.role).or_default().waiters.insert(number, Waiter { arrived: now, patience, admit });
+        let queue = self.queues.entry(claimant.role).or_default();
+        queue.waiters.insert(number, Waiter { arrived: now, patience, admit });
+        queue.by_kind[usize::from(patience.max_wait.is_some())].insert(number);
         (number, Some(turn))
     }
 
@@ -220,14 +226,14 @@ impl Queue {
     fn expire(&mut self, now: Instant) {
         self.waiters
             .retain(|_, waiter| waiter.patience.max_wait.is_none_or(|max_wait| now - waiter.arrived < max_wait));
+        for numbers in &mut self.by_kind {
+            numbers.retain(|number| self.waiters.contains_key(number));
+        }
 
-        let refusable = self.waiters.values().filter(|waiter| waiter.patience.max_wait.is_some()).count();
-        let is_flood_refusable = 2 * refusable >= self.waiters.len();
+        // One that is about to be refused is better left to that.
         let is_due = |Waiter { arrived, patience, .. }: &Waiter| {
-            // One that is about to be refused is better left to that.
-            let is_overdue = now - *arrived >= patience.max_bypass
-                && patience.max_wait.is_none_or(|max_wait| patience.max_bypass < max_wait);
-            is_overdue || patience.max_wait.is_some() != is_flood_refusable
+            now - *arrived >= patience.max_bypass
+                && patience.max_wait.is_none_or(|max_wait| patience.max_bypass < max_wait)
         };
         self.due = self.waiters.iter().filter(|(_, waiter)| is_due(waiter)).map(|(number, _)| *number).collect();
     }
@@ -238,7 +244,14 @@ impl Queue {
             return self.waiters.pop_first();
         }
         let due = std::iter::from_fn(|| self.due.pop_first()).find_map(|number| self.waiters.remove_entry(&number));
-        due.or_else(|| self.waiters.pop_last())
+        due.or_else(|| self.pop_newest(1 - self.last_kind)).or_else(|| self.pop_newest(self.last_kind))
+    }
+
+    fn pop_newest(&mut self, kind: usize) -> Option<(u64, Waiter)> {
+        let mut newest_first = std::iter::from_fn(|| self.by_kind[kind].pop_last());
+        let newest = newest_first.find_map(|number| self.waiters.remove_entry(&number))?;
+        self.last_kind = kind;
+        Some(newest)
     }
 }
 

@@ -52,19 +52,18 @@ fn a_long_queue_is_served_newest_first_until_a_waiter_is_due() {
 }
 
 #[test]
-fn a_flood_does_not_pass_a_waiter_of_the_other_kind() {
+fn waiters_with_and_without_max_wait_take_turns_in_a_long_queue() {
+    let (mut slots, now, []) = full([]);
     let refusable = Some(LONG_WAIT * 3);
-    for (flood, other) in [(refusable, None), (None, refusable)] {
-        let (mut slots, now, []) = full([]);
-        let patience = |max_wait| Patience { max_wait, ..Patience::of(&Timeouts::default(), None) };
-        let mut turns = [flood, other, flood, flood].map(|kind| slots.arrive(APP, now, patience(kind)).1.unwrap());
+    let patience = |max_wait| Patience { max_wait, ..Patience::of(&Timeouts::default(), None) };
+    let mut turns = [None, None, refusable, refusable, refusable, refusable]
+        .map(|max_wait| slots.arrive(APP, now, patience(max_wait)).1.unwrap());
 
-        slots.queues.values_mut().for_each(|queue| queue.expire(now + LONG_WAIT * 2));
-        slots.leave(APP.role, 1, now + LONG_WAIT * 2);
-        assert_eq!(turns[1].try_recv(), Ok(()), "in a flood with max_wait {flood:?}");
-
-        slots.leave(APP.role, 3, now + LONG_WAIT * 2);
-        assert_eq!(turns[3].try_recv(), Ok(()), "the flood itself is served newest first");
+    let mut holder = 1;
+    for next in [5, 1, 4, 0, 3, 2] {
+        slots.leave(APP.role, holder, now + LONG_WAIT * 2);
+        assert_eq!(turns[next].try_recv(), Ok(()), "after {holder}");
+        holder = next as u64 + 2;
     }
 }
 
