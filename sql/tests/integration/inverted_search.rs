@@ -118,6 +118,15 @@ fn trigrams_serve_equality_unless_it_ignores_differences() {
             let plan = format!("{:?}", run(&mut a, &format!("EXPLAIN {query}")).await.expect("a plan"));
             assert_eq!(plan.contains("by_trigrams"), is_searched, "{plan}");
         }
+
+        let common = "CREATE TABLE tasks (id int PRIMARY KEY, owner int, s text);
+            INSERT INTO tasks SELECT g, g % 50, CASE WHEN g % 3 = 0 THEN 'in progress' ELSE md5(g::text) END
+                FROM generate_series(1, 3000) g;
+            CREATE INDEX by_owner ON tasks (owner); CREATE INDEX ON tasks USING gin (s gin_trgm_ops); ANALYZE tasks";
+        run(&mut a, common).await.expect("loaded");
+        let plan = run(&mut a, "EXPLAIN SELECT id FROM tasks WHERE owner = 5 AND s = 'in progress'").await;
+        assert!(format!("{plan:?}").contains("by_owner"), "{plan:?}");
+
         for without_trigrams in ["s = ''", "s = '?!'"] {
             let found = run(&mut a, &format!("SELECT id FROM t WHERE {without_trigrams}")).await;
             assert_eq!(found.expect(without_trigrams).len(), 1, "{without_trigrams}");

@@ -205,7 +205,7 @@ pub(super) fn is_wide(scan: &Scan, path: &Path) -> bool {
     let is_bounded = |bound: &Bound| match bound {
         Bound::Compare(_, values) => values.iter().all(is_known),
         // Testing such an operator on every row may cost more than fetching the matches.
-        Bound::Search(_, SearchOperator::Symbol(_), _) => false,
+        Bound::Search(_, SearchOperator::Symbol(symbol), _) if *symbol != "=" => false,
         Bound::Search(column, _, value) => {
             is_known(value) && !is_guessed((path.equal.len(), &path.index_in(&scan.table).declared_columns()[*column]))
         }

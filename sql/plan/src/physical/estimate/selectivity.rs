@@ -307,7 +307,10 @@ fn searched_fraction<'a>(scan: &Scan, path: &Path, column: impl Fn(usize) -> Opt
     for bound in &path.bounds {
         let Bound::Search(at, operator, value) = bound else { continue };
         match operator {
-            SearchOperator::Compare(Comparison::Equal) => fraction *= column(*at)?.equal(value.as_const()),
+            // The terms of one value occur together, so the product of their frequencies would be far too small.
+            SearchOperator::Compare(Comparison::Equal) | SearchOperator::Symbol("=") => {
+                fraction *= column(*at)?.equal(value.as_const())
+            }
             SearchOperator::Compare(by) => bounds.entry(*at).or_default().push((*by, value)),
             SearchOperator::AnyOf => fraction *= column(*at)?.among(value),
             SearchOperator::IsNull => fraction *= column(*at)?.statistics.null_fraction,
