@@ -252,3 +252,20 @@ fn a_stalled_block_does_not_read_rows_from_before_a_truncate() {
         assert_eq!(run(&mut stalled, "SELECT * FROM t").await.expect_err("its rows are gone").code, "40001");
     });
 }
+
+#[test]
+fn a_prepare_that_fails_at_its_end_leaves_its_name_free() {
+    in_runtime(async {
+        let (nodes, silence) = nodes(2).await;
+        let (mut stalled, mut other) = (session(&nodes[0]).await, session(&nodes[1]).await);
+        run(&mut stalled, "CREATE TABLE t AS SELECT 1 AS id").await.expect("made");
+        run(&mut stalled, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT * FROM t").await.expect("read");
+
+        silence.send_replace(true);
+        run(&mut other, "TRUNCATE t").await.expect("the silent node's lease runs out");
+        silence.send_replace(false);
+        assert_eq!(run(&mut stalled, "PREPARE p AS SELECT 1").await.expect_err("t has changed").code, "40001");
+        run(&mut stalled, "ROLLBACK").await.expect("it ends");
+        run(&mut stalled, "PREPARE p AS SELECT 1").await.expect("the name is free");
+    });
+}

@@ -258,8 +258,13 @@ impl Session {
                         }
                     }
                 }
-                Err(error) if let Some(as_of) = &mut self.open.as_of => as_of.retry_further_back(error),
-                Err(error) => error,
+                Err(error) => {
+                    // The checks at the end of a statement can fail a PREPARE that has already taken its name.
+                    if matches!(**prepared.statement.kind, StatementKind::Prepare { .. }) {
+                        mark.restore_prepared(self);
+                    }
+                    if let Some(as_of) = &mut self.open.as_of { as_of.retry_further_back(error) } else { error }
+                }
             };
             if self.procedure.ended != transactions_ended && !mutation::is(Mutant::ProcedureRetried) {
                 return Err(procedure::without_retry(error));

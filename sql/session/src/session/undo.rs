@@ -147,6 +147,11 @@ impl AttemptMark {
             || session.activity.seeded_random.has_moved_from(&self.random)
     }
 
+    /// Undoes the attempt's changes to the names of prepared statements, which a rollback keeps.
+    pub fn restore_prepared(&self, session: &mut Session) {
+        session.prepared.restore(&self.prepared, &session.activity);
+    }
+
     /// Makes the session forget an attempt. Table locks stay, since the next attempt needs them too.
     ///
     /// Returns `false` and changes nothing if the attempt must not be repeated, because it has moved an older cursor,
@@ -167,7 +172,7 @@ impl AttemptMark {
         session.schema_jobs.iter_mut().for_each(|jobs| jobs.truncate(self.schema_jobs));
         session.sequences.restore_last_values(&self.last_values);
         session.activity.seeded_random.restore(&self.random);
-        session.prepared.restore(&self.prepared, &session.activity);
+        self.restore_prepared(session);
         session.open.large_objects.clone_from(&self.large_objects);
         true
     }
