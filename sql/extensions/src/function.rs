@@ -25,6 +25,8 @@ pub struct Function {
     pub is_strict: bool,
     /// Its time and its result are proportional to its arguments, so it may run on a thread that serves clients.
     pub is_cheap: bool,
+    /// Although it is cheap, a call with constant arguments, and any operation on its result, fails only if a row reaches it.
+    pub defers_errors: bool,
     /// What its result depends on.
     pub volatility: Volatility,
     /// Its implementation.
@@ -82,6 +84,7 @@ impl Function {
             returns_set: false,
             is_strict: true,
             is_cheap: false,
+            defers_errors: false,
             volatility: Volatility::Immutable,
             body,
         }
@@ -101,6 +104,12 @@ impl Function {
 
     pub(crate) const fn cheap(self) -> Function {
         Function { is_cheap: true, ..self }
+    }
+
+    /// Use this for a function that was released as costly: [`Function::cheap`] would make its errors fail statements
+    /// that have worked.
+    pub(crate) const fn now_cheap(self) -> Function {
+        Function { is_cheap: true, defers_errors: true, ..self }
     }
 
     pub(crate) const fn stable(self) -> Function {

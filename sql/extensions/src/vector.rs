@@ -57,11 +57,13 @@ pub(crate) const EXTENSION: Extension = Extension {
 
 const fn distances(negative_product: &'static str, pair: &'static [PgType]) -> [Function; 5] {
     [
-        function("l2_distance", pair, Float8, |_, a| measure(Distance::L2, a)).operators(&["<->"]).cheap(),
-        function("l1_distance", pair, Float8, |_, a| measure(Distance::L1, a)).operators(&["<+>"]).cheap(),
-        function("inner_product", pair, Float8, |_, a| inner_product(&a[0], &a[1]).map(Datum::Float8)).cheap(),
-        function(negative_product, pair, Float8, |_, a| measure(Distance::InnerProduct, a)).operators(&["<#>"]).cheap(),
-        function("cosine_distance", pair, Float8, |_, a| measure(Distance::Cosine, a)).operators(&["<=>"]).cheap(),
+        function("l2_distance", pair, Float8, |_, a| measure(Distance::L2, a)).operators(&["<->"]).now_cheap(),
+        function("l1_distance", pair, Float8, |_, a| measure(Distance::L1, a)).operators(&["<+>"]).now_cheap(),
+        function("inner_product", pair, Float8, |_, a| inner_product(&a[0], &a[1]).map(Datum::Float8)).now_cheap(),
+        function(negative_product, pair, Float8, |_, a| measure(Distance::InnerProduct, a))
+            .operators(&["<#>"])
+            .now_cheap(),
+        function("cosine_distance", pair, Float8, |_, a| measure(Distance::Cosine, a)).operators(&["<=>"]).now_cheap(),
     ]
 }
 

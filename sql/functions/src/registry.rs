@@ -393,6 +393,11 @@ impl Resolved {
         self.overload.is_cheap
     }
 
+    /// See [`Function::defers_errors`].
+    pub fn defers_errors(&self) -> bool {
+        self.overload.origin.as_ref().is_some_and(|origin| origin.function.defers_errors)
+    }
+
     /// Whether even short arguments can make it take long, as those of `repeat` can.
     pub fn is_unbounded(&self) -> bool {
         // The same symbol evaluates JSON paths.

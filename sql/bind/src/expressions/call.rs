@@ -217,7 +217,7 @@ impl ExprBuilder<'_> {
             }
             self.calls_routines = true;
         } else if let ([PgType::Regclass, ..], Some(Datum::Text(sequence))) =
-            (wanted, args.first().and_then(Expr::as_const))
+            (wanted, args.first().filter(|name| !name.defers_errors).and_then(Expr::as_const))
         {
             let sequence = Expr::constant(Datum::Oid(self.sequence_in_literal(sequence)?), PgType::Regclass);
             let constant = sequence.as_const().cloned();

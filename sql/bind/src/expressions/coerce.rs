@@ -19,6 +19,9 @@ const COLUMNS_MAX: usize = 200_000;
 
 impl ExprBuilder<'_> {
     /// An operation, or its value where that follows from constants.
+    ///
+    /// # Errors
+    /// That of evaluating it, unless it is unreached or [defers its errors](Expr::defers_errors).
     pub(crate) fn make(&self, op: Op, args: Vec<Expr>, ty: impl Into<Type>) -> Result<Expr> {
         // Each pair of fields in a row comparison has its own collation.
         if !matches!(op, Op::CompareRows(_)) {
@@ -37,8 +40,6 @@ impl ExprBuilder<'_> {
             {
                 false
             }
-            // As in all releases, a distance and the operations on it fail only if a row reaches them.
-            Op::Call(function) if function.is_cheap() && is_vector_distance(&expr) => false,
             Op::Call(function) => function.volatility() == Volatility::Immutable && !function.returns_set(),
             // The text may be 'now'. The time zone and the catalog do not change under a plan.
             Op::Cast(_) => expr.ty.base.category() != 'D' || !expr.args[0].ty.base.is_string(),
@@ -55,13 +56,16 @@ impl ExprBuilder<'_> {
                 frozen_time::note(part.as_str().unwrap_or_default(), expr.ty.base);
             }
         }
+
+        let defers_errors = is_costly
+            || matches!(&expr.op, Op::Call(function) if function.defers_errors())
+            || expr.args.iter().any(|arg| arg.defers_errors);
         match expr.eval(&EvalContext::new(self.context)) {
             Ok(value) => {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
-                Ok(Expr::constant(value, expr.ty))
+                Ok(Expr { defers_errors, ..Expr::constant(value, expr.ty) })
             }
-            // A costly call fails only if a row reaches it.
-            Err(_) if self.unreached > 0 || is_costly => Ok(expr),
+            Err(_) if self.unreached > 0 || defers_errors => Ok(expr),
             Err(error) => Err(error),
         }
     }
@@ -304,10 +308,4 @@ fn is_short_call(expr: &Expr) -> bool {
         && !expr.traits.has(Traits::UNBOUNDED)
         && expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum::<usize>() <= ARGUMENT_BYTES_MAX
         && !expr.reads_settings()
-}
-
-fn is_vector_distance(call: &Expr) -> bool {
-    call.ty.base == PgType::Float8
-        && call.args.len() == 2
-        && call.args.iter().all(|arg| arg.ty.base == PgType::PgVector)
 }

@@ -24,6 +24,10 @@ pub struct Expr {
     pub traits: Traits,
     /// Its origin, while a definition is being resolved.
     pub tag: Tag,
+    /// It is a constant that was folded from a costly call, or from an operation on such a constant. This folding must
+    /// only improve plans: an operation that fails on the value stays unfolded, and fails if a row reaches it.
+    /// Comparisons ignore this field.
+    pub defers_errors: bool,
 }
 
 /// Links an expression to the binder's record of the syntax that it came from. Comparisons ignore it.
@@ -330,7 +334,7 @@ impl Expr {
                 _ => &arg.ty,
             }));
         }
-        let mut expr = Expr { op, args, ty, traits: Traits::default(), tag: Tag::default() };
+        let mut expr = Expr { op, args, ty, traits: Traits::default(), tag: Tag::default(), defers_errors: false };
         expr.derive_traits();
         expr
     }
