@@ -123,7 +123,7 @@ impl Query {
             variables,
             passed: &[],
             is_lax: path.is_lax,
-            letters: call.context.database_letters().ascii_or(call.letters),
+            letters: call.context.database_letters(),
             zone: (caller == Caller::FunctionWithZone).then(|| call.settings()),
             objects: Default::default(),
         };

@@ -13,11 +13,6 @@ pub enum Letters {
     Ascii,
     /// Those of Unicode. Whole strings change case by the rules of a language.
     Icu(Collator),
-    /// Those of Unicode, for a regular expression that pairs a letter outside ASCII with its lower and its upper case, as
-    /// PostgreSQL does. With `Unicode` and `Icu`, it pairs letters by Unicode's case folding, as cluster version 5 does.
-    Mapped,
-    /// Like `Mapped`, but `I` pairs with `ı`, and `i` with `İ`.
-    Turkic,
 }
 
 impl Letters {
@@ -27,11 +22,6 @@ impl Letters {
         if is_ascii { Letters::Ascii } else { Letters::Unicode }
     }
 
-    /// These letters if they are ASCII's, and otherwise `other`.
-    pub fn ascii_or(self, other: Letters) -> Letters {
-        if self == Letters::Ascii { self } else { other }
-    }
-
     /// Whether a language has its own lower case for some letters, as Turkish and Lithuanian do.
     pub fn has_tailored_case(self) -> bool {
         matches!(self, Letters::Icu(collator) if collator.lowercase("IÌ") != "iì")
@@ -39,18 +29,16 @@ impl Letters {
 
     /// Maps one character to one, as PostgreSQL does: `ß` stays unchanged.
     pub(crate) fn upper(self, c: char) -> char {
-        match self {
-            Letters::Ascii => c.to_ascii_uppercase(),
-            Letters::Turkic if c == 'i' => 'İ',
-            _ => unicode::upper(c),
+        if self == Letters::Ascii {
+            return c.to_ascii_uppercase();
         }
+        unicode::upper(c)
     }
 
     pub(crate) fn lower(self, c: char) -> char {
         match self {
+            Letters::Unicode | Letters::Icu(_) => unicode::lower(c),
             Letters::Ascii => c.to_ascii_lowercase(),
-            Letters::Turkic if c == 'I' => 'ı',
-            _ => unicode::lower(c),
         }
     }
 

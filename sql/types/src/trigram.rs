@@ -55,9 +55,7 @@ pub fn of_regexp(pattern: &str) -> Trigrams {
         if "*?{(".contains(character) {
             required.pop();
         }
-        // A letter such as `ı` also matches its upper case, which trigrams fold to another letter.
-        let has_one_form = |plain: char| unicode::lower(unicode::upper(plain)) == unicode::lower(plain);
-        required.push(Some(character).filter(|plain| !".^$+*?{([\\".contains(*plain) && has_one_form(*plain)));
+        required.push(Some(character).filter(|plain| !".^$+*?{([\\".contains(*plain)));
         if "{([\\".contains(character) {
             break;
         }

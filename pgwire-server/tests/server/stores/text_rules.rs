@@ -21,7 +21,7 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
         .await?;
     assert_eq!(partition_of_books(&client, "held").await?, ["held_rest"]);
     assert_eq!(aliased_row(&client, "before").await?, [r#"{"x":null}"#]);
-    run(&client, &[ANY_CASE, &hashed_table("old_hash"), &marked_table("old_marks")]).await?;
+    run(&client, &[ANY_CASE, &hashed_table("old_hash")]).await?;
 
     run(&client, &["reset cluster setting cluster.preserve_downgrade_option", "set cluster setting version = '6'"])
         .await?;
@@ -37,7 +37,6 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
     assert_eq!(rows(&client, "select pg_stat_get_live_tuples(0::oid)").await?, ["-7"]);
 
     check_hashes(&client).await?;
-    check_patterns(&client).await?;
     check_restore(&node).await?;
     read_everything(&node).await?;
     drop(client);
@@ -64,28 +63,6 @@ async fn check_hashes(client: &Client) -> Result<()> {
         "select partrelid::regclass::text from pg_partitioned_table where 10070 = any (partclass) order by 1";
     assert_eq!(rows(client, through_root).await?, ["held", "new_hash", "old_hash", "searches", "shelves"]);
     Ok(())
-}
-
-fn marked_table(name: &str) -> String {
-    format!(
-        "create table {name} (id int, mark text); create unique index on {name} (id) where mark ~* 'ı';
-         insert into {name} values (1, 'I'), (2, 'ı')"
-    )
-}
-
-/// An older table's index does not pair `ı` with `I`. Queries do, so they must not read it.
-async fn check_patterns(client: &Client) -> Result<()> {
-    run(client, &[&marked_table("new_marks"), "set enable_seqscan = off"]).await?;
-    for (table, inserted) in [("old_marks", vec!["1"]), ("new_marks", Vec::new())] {
-        let query = format!("select id from {table} where mark ~* 'ı' and id > 0 order by id");
-        assert_eq!(rows(client, &query).await?, ["1", "2"], "{table}");
-
-        let upsert = format!(
-            "insert into {table} values (1, 'I'), (2, 'ı') on conflict (id) where mark ~* 'ı' do nothing returning id"
-        );
-        assert_eq!(rows(client, &upsert).await?, inserted, "{table}");
-    }
-    run(client, &["reset enable_seqscan"]).await
 }
 
 async fn aliased_row(client: &Client, name: &str) -> Result<Vec<String>> {

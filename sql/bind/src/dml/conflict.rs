@@ -33,14 +33,7 @@ pub(super) fn bind(
     }
 
     let has_legacy_index = table.columns.iter().any(|column| column.is_virtual() && !column.applies_collations);
-    let mut found = find_arbiters(tree, clause, target, &mut used, binder);
-    if found.is_err() && !table.text_rules.orders_like_queries {
-        // The table's index expressions follow older rules for text.
-        let before = std::mem::replace(&mut binder.exprs.orders_like_queries, false);
-        found = find_arbiters(tree, clause, target, &mut used, binder);
-        binder.exprs.orders_like_queries = before;
-    }
-    let arbiters = match found {
+    let arbiters = match find_arbiters(tree, clause, target, &mut used, binder) {
         Err(_) if has_legacy_index => {
             binder.as_legacy_index(|binder| find_arbiters(tree, clause, target, &mut used, binder))?
         }

@@ -3,8 +3,6 @@
 //! A collation is part of an expression's type, and passes from arguments to results: see [`Type::collated_like`]. It takes
 //! effect when an operation is bound, here or in `sort_keys`, so plans need not look at types for it.
 
-mod regex_case;
-
 use sql_catalog::string_order::indeterminate;
 use sql_error::SqlError;
 use sql_functions::{Letters, Resolved};

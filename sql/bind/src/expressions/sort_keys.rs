@@ -82,7 +82,6 @@ impl ExprBuilder<'_> {
 
     /// A call of a built-in function, which may compare its arguments or parts of them.
     pub(crate) fn collated_call(&self, mut function: Resolved, mut args: Vec<Expr>) -> Result<Expr> {
-        function.letters = self.with_case_pairs(&function, &args);
         let ty = function.result.clone();
         match function.name {
             "greatest" | "least" if let Some(order) = self.common_order(&args, Compared::Order)? => {

@@ -27,8 +27,7 @@ pub struct TextRules {
     /// Always that of its database.
     #[serde(rename = "folding", default, skip_serializing_if = "Folding::is_default")]
     pub folding: Folding,
-    /// Whether its partition key and index expressions order rows, jsonb and tsquery exactly as queries do, and ignore
-    /// case in regular expressions as they do.
+    /// Whether its partition key and index expressions order rows, jsonb and tsquery exactly as queries do.
     #[serde(rename = "orders_like_queries")]
     pub orders_like_queries: bool,
     /// Whether its partition key hashes sort keys and `oidvector` as PostgreSQL does.
@@ -91,13 +90,8 @@ impl Locale {
     /// # Errors
     /// As [`Collator::new`].
     pub fn case_rules(&self) -> Result<Option<Collator>, SqlError> {
-        let name = self.icu.as_ref().or(self.has_turkic_ctype().then_some(&self.ctype));
-        name.map(|name| Collator::new(name, true)).transpose()
-    }
-
-    /// Whether `LC_CTYPE` is Turkish or Azerbaijani.
-    pub fn has_turkic_ctype(&self) -> bool {
-        self.ctype.starts_with("tr_") || self.ctype.starts_with("az_")
+        let is_turkic = self.ctype.starts_with("tr_") || self.ctype.starts_with("az_");
+        self.icu.as_ref().or(is_turkic.then_some(&self.ctype)).map(|name| Collator::new(name, true)).transpose()
     }
 
     /// How a new database with this locale ignores case.

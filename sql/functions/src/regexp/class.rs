@@ -70,37 +70,14 @@ pub fn range(low: u32, high: u32, ignores_case: bool, letters: Letters) -> Class
     let last = char::from_u32(high).unwrap_or(if high < 0xe000 { '\u{d7ff}' } else { char::MAX });
     let mut class =
         ClassUnicode::new(first.filter(|first| *first <= last).map(|first| ClassUnicodeRange::new(first, last)));
-    if ignores_case {
-        class.union(&other_cases(&class, letters));
+    if ignores_case && letters == Letters::Ascii {
+        let mut folded = ascii_part(&class);
+        folded.case_fold_simple();
+        class.union(&ascii_part(&folded));
+    } else if ignores_case {
+        class.case_fold_simple();
     }
     class
-}
-
-/// The characters that pair with those of a class when case is ignored.
-fn other_cases(class: &ClassUnicode, letters: Letters) -> ClassUnicode {
-    /// No later character has a case.
-    const LAST_CASED: char = '\u{1ffff}';
-
-    let folded = |mut class: ClassUnicode| {
-        class.case_fold_simple();
-        class
-    };
-    let mapped = || {
-        let characters = class.iter().flat_map(|range| range.start()..=range.end().min(LAST_CASED));
-        let others = characters.flat_map(|c| [letters.lower(c), letters.upper(c)]).filter(|c| !contains(class, *c));
-        ClassUnicode::new(others.map(|c| ClassUnicodeRange::new(c, c)))
-    };
-
-    match letters {
-        Letters::Ascii => ascii_part(&folded(ascii_part(class))),
-        Letters::Unicode | Letters::Icu(_) => folded(class.clone()),
-        Letters::Turkic => mapped(),
-        Letters::Mapped => {
-            let mut others = mapped();
-            others.union(&folded(ascii_part(class)));
-            others
-        }
-    }
 }
 
 pub fn contains(class: &ClassUnicode, c: char) -> bool {

@@ -75,7 +75,7 @@ impl<'a> Context<'a> {
             variables: Some(JsonbRef::NULL),
             passed: &self.variables,
             is_lax: path.is_lax,
-            letters: self.operands.call.context.database_letters().ascii_or(crate::Letters::Mapped),
+            letters: self.operands.call.context.database_letters(),
             zone: Some(self.operands.call.settings()),
             objects: Default::default(),
         };

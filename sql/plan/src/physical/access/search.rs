@@ -47,7 +47,6 @@ fn operation(scan: &Scan, part: &IndexColumn, kind: TermKind, condition: &Expr) 
         {
             return None;
         }
-        (Op::Call(function), _) if function.letters == sql_functions::Letters::Turkic => return None,
         (Op::Call(function), [left, right]) => (function.name, left, right),
         (Op::Compare(by), [left, right]) => (by.symbol(), left, right),
         _ => return None,
