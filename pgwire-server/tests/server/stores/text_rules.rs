@@ -8,6 +8,14 @@ use crate::support::Node;
 
 const FOLDS_ACCENTS: &str = "create extension if not exists citext; select 'É'::citext = 'é'";
 const ANY_CASE: &str = "create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false)";
+const PATTERNS: &str = "
+    create function slug(t text) returns text immutable language sql as $$ select regexp_replace(t, '[ıİ]', 'i', 'gi') $$;
+    create table towns (name text, motto text check (motto ~* 'οσ$'), is_dotless bool generated always as (name ~* 'ı') stored);
+    create unique index on towns (slug(name));
+    insert into towns values ('Izmir', 'λόγος');
+    create table marks (mark text) partition by list ((mark ~* 'ı'));
+    create table plain_marks partition of marks for values in (false);
+    insert into marks values ('I')";
 
 #[tokio::test]
 async fn text_rules_change_only_for_new_objects() -> Result<()> {
@@ -21,7 +29,7 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
         .await?;
     assert_eq!(partition_of_books(&client, "held").await?, ["held_rest"]);
     assert_eq!(aliased_row(&client, "before").await?, [r#"{"x":null}"#]);
-    run(&client, &[ANY_CASE, &hashed_table("old_hash")]).await?;
+    run(&client, &[ANY_CASE, &hashed_table("old_hash"), PATTERNS]).await?;
 
     run(&client, &["reset cluster setting cluster.preserve_downgrade_option", "set cluster setting version = '6'"])
         .await?;
@@ -37,6 +45,7 @@ async fn text_rules_change_only_for_new_objects() -> Result<()> {
     assert_eq!(rows(&client, "select pg_stat_get_live_tuples(0::oid)").await?, ["-7"]);
 
     check_hashes(&client).await?;
+    check_patterns(&client).await?;
     check_restore(&node).await?;
     read_everything(&node).await?;
     drop(client);
@@ -62,6 +71,21 @@ async fn check_hashes(client: &Client) -> Result<()> {
     let through_root =
         "select partrelid::regclass::text from pg_partitioned_table where 10070 = any (partclass) order by 1";
     assert_eq!(rows(client, through_root).await?, ["held", "new_hash", "old_hash", "searches", "shelves"]);
+    Ok(())
+}
+
+/// Keys, checks, generated columns and partitions that depend on the case pairs of regular expressions stay valid.
+async fn check_patterns(client: &Client) -> Result<()> {
+    let duplicate = "insert into towns values ('Izmir') on conflict do nothing returning name";
+    assert_eq!(rows(client, duplicate).await?, Vec::<String>::new());
+    let update = "update towns set name = name, motto = motto where slug(name) = 'Izmir' returning is_dotless";
+    assert_eq!(rows(client, update).await?, ["f"]);
+
+    // A dump loads the rows of a partition into a new table.
+    let reload = "create table reloaded (mark text) partition by list ((mark ~* 'ı'));
+        create table plain_reloaded partition of reloaded for values in (false);
+        insert into plain_reloaded table plain_marks returning mark";
+    assert_eq!(rows(client, reload).await?, ["I"]);
     Ok(())
 }
 
