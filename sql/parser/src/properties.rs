@@ -159,8 +159,10 @@ impl Statement {
             Kind::Execute(_) => Properties { may_change_rows: true, is_audited: false, ..ADMINISTRATION },
             Kind::Channel(_) => Properties { changes_session: true, ..PLAIN },
             Kind::Maintenance { tag: "CHECKPOINT", .. } => Properties { right: Some(Right::Checkpoint), ..SESSION },
-            // It records the clustered index, which PostgreSQL also allows in a read-only transaction.
-            Kind::Maintenance { objects, .. } if matches!(objects[..], [Maintained::Index(..)]) => LOOKUP,
+            // It starts a transaction only where it records the clustered index, and may do so in a read-only one.
+            Kind::Maintenance { objects, .. } if matches!(objects[..], [Maintained::Index(..)]) => {
+                Properties { is_about_session: true, ..LOOKUP }
+            }
             Kind::ShowSetting { .. } | Kind::Analyze { .. } | Kind::Maintenance { .. } => SESSION,
 
             Kind::Table(table) => {

@@ -213,6 +213,8 @@ pub struct Session {
     commit_error: Option<SqlError>,
     /// [`ExecuteOptions::is_in_implicit_block`] of the latest statement.
     is_in_implicit_block: bool,
+    /// Whether the transaction commits with the latest statement.
+    is_last_statement: bool,
     /// The jobs that the running statement has created; `None` if it may not create any.
     schema_jobs: Option<Vec<sql_schema::SubmittedJob>>,
     /// Whether the running statement continues in another transaction.
@@ -276,6 +278,7 @@ impl Session {
             has_committed_writes: false,
             commit_error: None,
             is_in_implicit_block: false,
+            is_last_statement: false,
             schema_jobs: None,
             repeats_statement: false,
             event_progress: None,

@@ -52,6 +52,7 @@ impl Session {
         }
         self.has_committed_writes = false;
         self.is_in_implicit_block = options.is_in_implicit_block;
+        self.is_last_statement = options.end_of_implicit && !self.open.explicit;
         self.activity.state.lock().query = Some(prepared.statement.text.clone());
         let is_alone = options.end_of_implicit && !self.open.has_several_statements();
         let (now_micros, audit_mark) = (self.now_micros(), self.audit.mark());
@@ -304,7 +305,7 @@ impl Session {
         deadline: &mut Deadline,
         table_uses: usize,
     ) -> Result<Outcome, SqlError> {
-        if prepared.statement.properties().is_about_session {
+        if prepared.statement.properties().is_about_session && !self.records_index(&prepared.statement.kind) {
             self.adopt_catalog()?;
             // Whoever asks why nothing is answered is answered.
             let planned = prepared.planned.load_full();

@@ -11,7 +11,7 @@ use sql_bind::{find_table, name_parts, normalize};
 use sql_catalog::{Catalog, DATABASE_OWNER_OID, LockMode, MAINTAIN_OID, Pin, Table, pg_catalog};
 use sql_context::SessionView;
 use sql_error::{SqlError, code};
-use sql_parser::Maintained;
+use sql_parser::{Maintained, StatementKind};
 use sql_stats::Counter;
 
 use crate::session::{Outcome, Session, done};
@@ -88,14 +88,26 @@ impl Session {
         }
 
         match objects {
-            // A transaction that reads the past cannot change the catalog.
-            [Maintained::Index(table, index)] if self.open.as_of.is_none() => {
+            [Maintained::Index(table, index)] if self.may_record_index() => {
                 Box::pin(self.ddl().cluster_using(table, index)).await?;
                 self.notice(format!("{tag} moves no rows: {why}"));
             }
             _ => self.notice(format!("{tag} does nothing: {why}")),
         }
         Ok(())
+    }
+
+    /// Whether a statement is a `CLUSTER … USING` that records its index, and so needs a transaction.
+    pub(in crate::session) fn records_index(&self, statement: &StatementKind) -> bool {
+        matches!(statement, StatementKind::Maintenance { objects, .. } if matches!(objects[..], [Maintained::Index(..)]))
+            && self.may_record_index()
+    }
+
+    /// Recording an index is DDL, after which SET TRANSACTION and PREPARE TRANSACTION fail. Released versions accept them
+    /// after CLUSTER, so it records only if neither can follow. A transaction that reads the past cannot change the catalog.
+    fn may_record_index(&self) -> bool {
+        let has_ddl = self.open.handle.as_ref().is_some_and(|handle| handle.ddl.is_some());
+        (self.is_last_statement || has_ddl) && !self.calls.is_within() && self.open.as_of.is_none()
     }
 
     /// Applies PostgreSQL's privileges to the objects of a maintenance statement.
