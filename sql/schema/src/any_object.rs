@@ -25,6 +25,7 @@ use crate::objects::dependents::drop_objects;
 use crate::objects::drop::require_right_to_drop;
 use crate::objects::large_object::comment_on_large_object;
 use crate::routines::cast;
+use crate::routines::routine::skips_constructor;
 
 const PART_COMMENTS: Feature = Feature::v6("a comment on an attribute of a type or on a constraint of a domain");
 
@@ -51,6 +52,7 @@ pub(crate) async fn comment(
             ddl.warning(missing);
             return done("COMMENT");
         }
+        Err(error) if is_skipped(ddl, target, &error) => return done("COMMENT"),
         found => found?,
     };
 
@@ -84,6 +86,7 @@ pub(crate) async fn alter_object(
         {
             return done(tag);
         }
+        Err(error) if is_skipped(ddl, target, &error) => return done(tag),
         found => found?,
     };
 
@@ -106,6 +109,7 @@ pub(crate) async fn drop_any_objects(
     let mut addresses = Vec::new();
     for target in targets {
         let address = match find(ddl, target, Action::Drop { if_exists }).await {
+            Err(error) if is_skipped(ddl, target, &error) => continue,
             Err(error) if if_exists && is_missing(&error) => {
                 ddl.notice(format!("{}, skipping", error.message));
                 continue;
@@ -133,6 +137,12 @@ pub(crate) async fn drop_any_objects(
         drop_objects(ddl, &addresses, cascade).await?;
     }
     done(format!("DROP {}", targets.first().map(ObjectTarget::keywords).unwrap_or_default()))
+}
+
+/// Whether a target that was not found is a constructor of a range type. If so, warns that it is skipped.
+fn is_skipped(ddl: &mut Ddl<'_>, target: &ObjectTarget, error: &SqlError) -> bool {
+    let ObjectTarget::Routine(name) = target else { return false };
+    error.code == code::UNDEFINED_FUNCTION && skips_constructor(ddl, name)
 }
 
 fn is_missing(error: &SqlError) -> bool {

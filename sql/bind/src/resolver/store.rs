@@ -41,6 +41,13 @@ impl Resolved {
             }
         }
 
+        let names = context.to_owned();
+        for node in &tree.nodes {
+            if let NodeKind::Constant(constant) = &node.kind {
+                names.refuse_range_constructor(constant)?;
+            }
+        }
+
         // Equal expressions must have equal trees, whichever release has stored them.
         if let (Root::Expression(root), true) = (root, tree.queries.is_empty()) {
             let nodes = std::mem::take(&mut tree.nodes);

@@ -2,6 +2,7 @@
 
 mod extension_function;
 mod hidden;
+mod range_constructor;
 
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use sql_parser::{NewRoutine, ObjectClass, ParameterSyntax, RoutineName, RoutineO
 use sql_types::PgType;
 use sqlparser::ast::ObjectName;
 
+pub(crate) use self::range_constructor::skips_constructor;
 use crate::context::{CommandTag, Ddl, done};
 use crate::definitions::{functions, resolve_expression};
 use crate::legacy::version_4;
@@ -304,6 +306,9 @@ pub(crate) async fn alter_routine(
 ) -> Result<CommandTag, SqlError> {
     ddl.begin_ddl().await?;
     let tag = format!("ALTER {:?}", named.class).to_uppercase();
+    if skips_constructor(ddl, named) {
+        return done(tag);
+    }
     if let Some(extension) = extension_function::altered_extension(ddl, named, options)? {
         return ddl.put_descriptor(Descriptor::Extension(extension)).await.and(done(tag));
     }

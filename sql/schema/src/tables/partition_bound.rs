@@ -130,7 +130,8 @@ async fn evaluate(
     let rows =
         ddl.serve(running.routines.clone(), &[], Box::pin(project(&projection, &running, vec![Vec::new()]))).await?;
     ddl.check_storable(&rows[0][0])?;
-    running.catalog.constant(&rows[0][0], column.ty)
+    let constant = running.catalog.constant(&rows[0][0], column.ty)?;
+    ddl.context().refuse_range_constructor(&constant).map(|()| constant)
 }
 
 fn bind(

@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 
+use sql_error::{SqlError, code};
 use sql_types::PgType;
 
 use super::Context;
+use crate::definition::Constant;
 use crate::{
     Acl, Language, Parameter, ParameterMode, PlannerHints, RoutineDescriptor, RoutineType, RoutineVolatility,
     TypeDefinition, TypeDescriptor,
@@ -27,6 +29,23 @@ impl Context {
     /// The constructor with this OID.
     pub fn range_constructor(&self, oid: u32) -> Option<Arc<RoutineDescriptor>> {
         if oid & CONSTRUCTOR_BIT == 0 { None } else { self.range_constructors().find(|own| own.id == oid) }
+    }
+
+    /// Checks a constant of a definition that is to be stored.
+    ///
+    /// # Errors
+    /// 42883 if it has the OID of a constructor. Dependencies, restores and earlier releases do not know those OIDs.
+    pub fn refuse_range_constructor(&self, constant: &Constant) -> Result<(), SqlError> {
+        match constant {
+            Constant::Object(oid) if let Some(constructor) = self.range_constructor(*oid) => {
+                let signature = self.routine_signature(&constructor);
+                let message = format!("a stored definition cannot refer to the OID of range constructor {signature}");
+                Err(SqlError::new(code::UNDEFINED_FUNCTION, message))
+            }
+            Constant::Array { elements, .. } => elements.iter().try_for_each(|own| self.refuse_range_constructor(own)),
+            Constant::Record(fields) => fields.iter().try_for_each(|(_, own)| self.refuse_range_constructor(own)),
+            _ => Ok(()),
+        }
     }
 
     /// The stored routines of the session's database, followed by its constructors.

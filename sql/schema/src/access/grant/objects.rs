@@ -14,7 +14,7 @@ use super::BUILT_IN_ACLS;
 use crate::context::Ddl;
 use crate::names::resolve;
 use crate::objects::schema::{database_named, schema_named};
-use crate::routines::routine::{routine_named, routine_schemas};
+use crate::routines::routine::{routine_named, routine_schemas, skips_constructor};
 use crate::setting_value::dotted_name;
 
 const INVALID_NAME: &str = "42602";
@@ -37,7 +37,7 @@ pub(super) fn find_targets(
             names.iter().map(|name| parameter(&dotted_name(name), is_grant)).collect()
         }
         GrantObjects::Named(names) => names.iter().map(|name| named_object(ddl, class, name)).collect(),
-        GrantObjects::Routines(names) => names.iter().map(|name| routine(ddl, name)).collect(),
+        GrantObjects::Routines(names) => names.iter().filter_map(|name| routine(ddl, name).transpose()).collect(),
         GrantObjects::LargeObjects(ids) => Ok(ids.iter().copied().map(Target::LargeObject).collect()),
         GrantObjects::InSchemas(schemas) => {
             let mut all = Vec::new();
@@ -101,12 +101,13 @@ fn named_type(context: &Context, parts: &[String]) -> Result<Target, SqlError> {
     }
 }
 
-/// A user's routine comes first, as it does for ALTER and DROP.
-fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Target, SqlError> {
+/// A user's routine comes first, as it does for ALTER and DROP. `None` if the routine is skipped.
+fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Option<Target>, SqlError> {
     let defined = match routine_named(ddl, named) {
         Ok(defined) => defined,
         Err(error) if error.code == code::AMBIGUOUS_FUNCTION => return Err(error),
-        Err(error) => return built_in_function(ddl, named)?.map(Target::BuiltIn).ok_or(error),
+        Err(_) if let Some(built_in) = built_in_function(ddl, named)? => return Ok(Some(Target::BuiltIn(built_in))),
+        Err(error) => return if skips_constructor(ddl, named) { Ok(None) } else { Err(error) },
     };
 
     if may_divert(ddl, named, &defined) && matches!(built_in_function(ddl, named), Ok(Some(_))) {
@@ -114,7 +115,7 @@ fn routine(ddl: &mut Ddl<'_>, named: &RoutineName) -> Result<Target, SqlError> {
         let message = format!("changing the privileges of {chosen}, not those of the built-in function");
         ddl.warning(SqlError::new(code::WARNING, message).hint("Qualify the name with its schema."));
     }
-    Ok(Target::Descriptor(defined.id))
+    Ok(Some(Target::Descriptor(defined.id)))
 }
 
 /// Whether a superuser's unqualified name has found the routine of an ordinary role.
