@@ -28,7 +28,9 @@ impl<'a> Resolver<'a> {
         if syntax.into.is_some() {
             return fail(code::SYNTAX_ERROR, "SELECT ... INTO is not allowed here");
         }
+        let first_range = self.tree.ranges.len();
         let mut select = Select { from: self.from(&syntax.from)?, ..Select::default() };
+        let from = first_range..self.tree.ranges.len();
         self.name_windows(&syntax.named_window)?;
         self.scope().subqueries = Some(Vec::new());
 
@@ -62,9 +64,11 @@ impl<'a> Resolver<'a> {
         let locks = around.iter().flat_map(|query| &query.locks).enumerate();
         let locks = locks.map(|(index, lock)| self.lock(syntax, index, lock)).collect::<Result<_>>()?;
 
-        self.unused_windows()?;
         select.windows = self.scope().windows.iter().filter_map(|named| Some(named.resolved.as_ref()?.0)).collect();
         select.windows.sort();
+        if around.is_none_or(|query| query.locks.is_empty()) {
+            self.add_aggregating_window(&mut select, &order_by, &from)?;
+        }
         Ok((Query { order_by, locks, ..Body::Select(Box::new(select)).into() }, outputs))
     }
 

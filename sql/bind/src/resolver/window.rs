@@ -1,6 +1,8 @@
 //! Windows, and the WINDOW clause.
 
-use sql_catalog::definition::{Frame, FrameBound, FrameExclusion, FrameUnits, NodeKind, Window, WindowId};
+mod unused;
+
+use sql_catalog::definition::{Frame, FrameBound, FrameExclusion, FrameUnits, Window, WindowId};
 use sql_error::{SqlError, code};
 use sql_types::PgType;
 use sqlparser::ast::{self, Expr as Ast};
@@ -65,33 +67,6 @@ impl<'a> Resolver<'a> {
         let resolved = self.add_window(Some(normalize(name)), syntax)?;
         self.window_named(name)?.resolved = Some(resolved.clone());
         Ok(resolved)
-    }
-
-    /// Resolves the windows that no call has named, and keeps those that contain a call, which may be of an aggregate
-    /// or a set-returning function. An invalid one is ignored, since released versions accept it.
-    pub(super) fn unused_windows(&mut self) -> Result<()> {
-        for index in 0..self.scope().windows.len() {
-            let NamedWindow { name, syntax, resolved: None } = &self.scope().windows[index] else { continue };
-            let (name, syntax) = (name.clone(), *syntax);
-
-            // Later subqueries must not be shared with one that is removed.
-            let subqueries = self.scope().subqueries.take();
-            let (size, scopes, with_items) = (self.tree_size(), self.scopes.len(), self.with_items.len());
-            let resolved = self.add_window(Some(name), syntax);
-            self.scopes.truncate(scopes);
-            self.with_items.truncate(with_items);
-            self.scope().is_in_window = false;
-            self.scope().subqueries = subqueries;
-
-            let has_call = self.tree.nodes[size.nodes..].iter().any(|node| matches!(node.kind, NodeKind::Call(_)));
-            match resolved {
-                Ok(resolved) if has_call => self.scope().windows[index].resolved = Some(resolved),
-                // It may only have lacked types.
-                Err(error) if !self.infers_types => return Err(error),
-                _ => self.truncate_tree(size),
-            }
-        }
-        Ok(())
     }
 
     fn window_named(&mut self, name: &ast::Ident) -> Result<&mut NamedWindow<'a>> {

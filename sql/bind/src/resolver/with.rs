@@ -103,6 +103,11 @@ impl<'a> Resolver<'a> {
         Ok(Cte { is_materialized, ..self.name_with_item(&syntax.alias, rows, true)? })
     }
 
+    /// Whether the second term of a recursive query is being resolved.
+    pub(super) fn is_in_recursive_term(&self) -> bool {
+        self.with_items.iter().any(|item| matches!(item.columns, Columns::Recurring(..)))
+    }
+
     fn recursive_union(
         &mut self,
         own: usize,

@@ -108,7 +108,7 @@ pub struct Select {
     /// `HAVING`.
     #[serde(rename = "having", default, skip_serializing_if = "Option::is_none")]
     pub having: Option<NodeId>,
-    /// The windows that calls refer to by name, and [unused ones](super::Tree::unused_windows) that contain a call.
+    /// The windows that calls refer to by name, and an [unused one](super::Tree::unused_windows) if it makes this an aggregate query.
     #[serde(rename = "windows", default, skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowId>,
 }
