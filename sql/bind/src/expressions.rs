@@ -100,6 +100,8 @@ pub struct ExprBuilder<'a> {
     pub(crate) orders_like_queries: bool,
     /// Whether calls of simple SQL functions are replaced by their bodies.
     pub(crate) inlines: bool,
+    /// Whether short costly calls are folded. See [`crate::tree::Expr::defers_errors`].
+    pub(crate) folds_costly_calls: bool,
     /// The number of parameter defaults around the current expression.
     pub(crate) default_depth: usize,
     /// The number of enclosing branches that constants rule out.
@@ -142,6 +144,7 @@ impl<'a> ExprBuilder<'a> {
             applies_collations: true,
             orders_like_queries: true,
             inlines: true,
+            folds_costly_calls: true,
             default_depth: 0,
             unreached: 0,
             constant_growth: 0.into(),

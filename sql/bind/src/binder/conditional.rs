@@ -100,8 +100,10 @@ impl Binder<'_> {
             let (mut parts, mut decided) = (Vec::new(), None);
             for term in terms {
                 let term = binder.branch(decided.is_none(), |binder| binder.condition(tree, *term, name))?;
+                // Folding a costly call must not drop the volatile calls before it.
+                let may_decide = || !(term.defers_errors && parts.iter().any(Expr::is_volatile));
                 match &term.op {
-                    Op::Const(value) if *value == decisive => decided = Some(term),
+                    Op::Const(value) if *value == decisive && may_decide() => decided = Some(term),
                     same if *same == op => parts.extend(term.args),
                     _ => parts.push(term),
                 }

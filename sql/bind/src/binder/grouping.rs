@@ -39,6 +39,19 @@ impl Scope {
 }
 
 impl Binder<'_> {
+    /// Binds clauses that have or use the grouping keys. With grouping sets, calls are kept: inlining or folding could
+    /// hide a key, or make two keys equal although a set has only one of them.
+    pub(super) fn over_groups<T>(&mut self, select: &def::Select, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = (self.exprs.inlines, self.exprs.folds_costly_calls);
+        if !select.group_by.iter().all(|element| matches!(element, def::Grouping::Keys(_))) {
+            (self.exprs.inlines, self.exprs.folds_costly_calls) = (false, false);
+        }
+
+        let bound = bind(self);
+        (self.exprs.inlines, self.exprs.folds_costly_calls) = outer;
+        bound
+    }
+
     pub(super) fn group_by(&mut self, tree: &Tree, select: &def::Select, outputs: &mut [Output]) -> Result<Grouping> {
         let is_written = !select.group_by.is_empty();
         let written = outputs.iter().filter(|_| is_written).map(|output| (output.expr.clone(), None)).collect();

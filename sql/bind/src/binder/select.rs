@@ -25,19 +25,13 @@ impl Binder<'_> {
         self.exprs.set_clause(Clause::Output);
         self.scope().has_group_by = !select.group_by.is_empty();
 
-        // Inlining could make two grouping keys equal, although a set has only one of them.
-        let inlines = self.exprs.inlines;
-        let inlines_in_groups =
-            inlines && select.group_by.iter().all(|element| matches!(element, def::Grouping::Keys(_)));
-        self.exprs.inlines = inlines_in_groups;
-        let mut outputs = self.outputs(tree, &select.targets)?;
-        self.exprs.inlines = inlines;
+        let mut outputs = self.over_groups(select, |binder| binder.outputs(tree, &select.targets))?;
         let mut rel = from.filter(self.conditions(tree, select.filter, Clause::Row("WHERE"))?);
-        self.exprs.inlines = inlines_in_groups;
-        let mut having = self.conditions(tree, select.having, Clause::Grouped("HAVING"))?;
-        let mut ordering = self.ordering(tree, around, &mut outputs)?;
-        let mut grouping = self.group_by(tree, select, &mut outputs)?;
-        self.exprs.inlines = inlines;
+        let (mut having, mut ordering, mut grouping) = self.over_groups(select, |binder| -> Result<_> {
+            let having = binder.conditions(tree, select.having, Clause::Grouped("HAVING"))?;
+            let ordering = binder.ordering(tree, around, &mut outputs)?;
+            Ok((having, ordering, binder.group_by(tree, select, &mut outputs)?))
+        })?;
         ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;
         let mut unused_sets = if locked.is_empty() { self.bind_unused_windows(tree, select) } else { Vec::new() };

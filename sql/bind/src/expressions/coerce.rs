@@ -50,6 +50,10 @@ impl ExprBuilder<'_> {
         if !is_immutable || !is_constant || expr.traits.has(Traits::WAITS) || (is_costly && !is_short_call(&expr)) {
             return Ok(expr);
         }
+        let is_deferring_call = is_costly || matches!(&expr.op, Op::Call(function) if function.defers_errors());
+        if is_deferring_call && !self.folds_costly_calls {
+            return Ok(expr);
+        }
 
         for value in expr.args.iter().filter_map(Expr::as_const) {
             for part in elements_or_self(value) {
@@ -57,9 +61,7 @@ impl ExprBuilder<'_> {
             }
         }
 
-        let defers_errors = is_costly
-            || matches!(&expr.op, Op::Call(function) if function.defers_errors())
-            || expr.args.iter().any(|arg| arg.defers_errors);
+        let defers_errors = is_deferring_call || expr.args.iter().any(|arg| arg.defers_errors);
         match expr.eval(&EvalContext::new(self.context)) {
             Ok(value) => {
                 self.count_constant(&value, expr.args.iter().filter_map(Expr::as_const).map(Datum::heap_bytes).sum());
