@@ -110,6 +110,8 @@ pub struct Binder<'a> {
     pub may_inline_subqueries: bool,
     /// Whether one has.
     pub has_inlined_subqueries: bool,
+    /// Whether one of those calls is in a condition.
+    pub has_inlined_conditions: bool,
     /// The columns in the select lists of EXISTS. Under `strict_privileges` they need SELECT, although unread.
     pub(crate) discarded_columns: Columns,
     /// See [`sql_catalog::definition::Tree::grouped_tables`].
@@ -164,6 +166,7 @@ impl<'a> Binder<'a> {
             source: Source::Inline,
             may_inline_subqueries: false,
             has_inlined_subqueries: false,
+            has_inlined_conditions: false,
             discarded_columns: Columns::new(),
             grouped_tables: BTreeSet::new(),
             owners: Vec::new(),

@@ -169,6 +169,8 @@ impl Binder<'_> {
         })?;
 
         self.has_inlined_subqueries = true;
+        self.has_inlined_conditions |=
+            matches!(self.exprs.clause(), Clause::Row("WHERE" | "JOIN/ON") | Clause::Grouped("HAVING"));
         let value = if call.routine.is_strict { null_on_null_input(value, args) } else { value };
         // An aggregate's query level, and the check for ungrouped columns, depend on all arguments.
         let used = value.columns();

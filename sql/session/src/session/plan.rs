@@ -114,6 +114,7 @@ pub(crate) struct Planned {
     pub row_modes: Vec<TableUse>,
     has_locking_clause: bool,
     has_inlined_subqueries: bool,
+    has_inlined_conditions: bool,
     /// Whether a constant may hold the time of planning.
     pub has_frozen_time: bool,
     /// The catalog it was bound to; 0 for a catalog that is not committed.
@@ -173,8 +174,7 @@ impl Planned {
         };
 
         let mut planned = bind(request.may_inline_subqueries(context))?;
-        if planned.has_inlined_subqueries && (planned.calls_session || planned.has_locking_clause) {
-            // A call must see the role, settings and tables that earlier calls leave, and locks no rows of its tables.
+        if planned.needs_real_calls() {
             planned = bind(false)?;
         }
 
@@ -210,6 +210,14 @@ impl Planned {
         planned.tables.clear();
         planned.row_modes.clear();
         Ok(planned)
+    }
+
+    /// Whether replacing calls by subqueries has changed what the statement does.
+    fn needs_real_calls(&self) -> bool {
+        // A call must see the role, settings and tables that earlier calls leave, and locks no rows of its tables.
+        (self.has_inlined_subqueries && (self.calls_session || self.has_locking_clause))
+            // Subqueries are tested last, but a call may keep rows from a later condition that would fail for them.
+            || (self.has_inlined_conditions && self.plan.tree().is_some_and(|plan| plan.has_fallible_condition()))
     }
 
     fn bind(
@@ -256,6 +264,7 @@ impl Planned {
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
                 has_inlined_subqueries: binder.has_inlined_subqueries,
+                has_inlined_conditions: binder.has_inlined_conditions,
                 has_frozen_time: false,
                 reads_tables: !binder.scanned.is_empty()
                     || plan.tree().is_some_and(|plan| !plan.ctes.is_empty())

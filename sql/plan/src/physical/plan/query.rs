@@ -7,7 +7,8 @@ use sql_bind::ColumnInfo;
 use sql_bind::tree::{Expr, Subquery, Traits};
 
 use super::modes::Conditions;
-use super::{PhysicalPlan, Subplans};
+use super::{PhysicalNode, PhysicalPlan, Subplans};
+use crate::logical::is_fallible_condition;
 
 /// A tree of operators with a projection above it.
 #[derive(Debug, Default)]
@@ -60,6 +61,22 @@ impl QueryPlan {
     /// The plan of one of its subqueries.
     pub fn subplan(&self, subquery: &Subquery) -> &PhysicalPlan {
         &self.subplans[&subquery.id]
+    }
+
+    /// Whether a filter or a join anywhere in it has a condition without a subquery that may fail for some rows.
+    pub fn has_fallible_condition(&self) -> bool {
+        let mut found = false;
+        let mut visit = |plan: &PhysicalPlan| {
+            if matches!(plan.node, PhysicalNode::Filter { .. } | PhysicalNode::Join { .. } | PhysicalNode::Probe(_)) {
+                plan.node.for_each_expr(|condition| found |= is_fallible_condition(condition));
+            }
+        };
+        self.root.walk_with_subplans(&self.subplans, &mut visit);
+        self.subplans.values().for_each(|plan| plan.walk_with_subplans(&self.subplans, &mut visit));
+
+        found
+            || self.mutation().is_some_and(|write| write.input.has_fallible_condition())
+            || self.ctes.iter().any(|cte| cte.plan.has_fallible_condition())
     }
 
     /// A plan with the same columns and subqueries, for operators that were taken from this one.
