@@ -17,9 +17,6 @@ use super::{Resolver, Value};
 use crate::errors::Result;
 use crate::tree::Comparison;
 
-/// The built-in operators that came after users could define their own of these symbols. Any of theirs that fits wins.
-const YIELDING_SYMBOLS: [&str; 2] = ["<~>", "<%>"];
-
 impl Resolver<'_> {
     /// The user-defined operator that is the best match for these operands, if it is not a built-in one.
     pub(super) fn user_operator(
@@ -72,7 +69,7 @@ impl Resolver<'_> {
         });
 
         // An exact match wins. For this test, an untyped operand has the type of the other.
-        let with_built_in = qualifier.is_empty() && !YIELDING_SYMBOLS.contains(&symbol);
+        let with_built_in = qualifier.is_empty() && !built_in_yields(symbol, &given);
         let built_in = if with_built_in { built_in_signatures(symbol) } else { Vec::new() };
         let sides = operands.iter().zip(operands.iter().rev());
         let exact =
@@ -127,6 +124,15 @@ impl Resolver<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// Whether the built-in operator for these operands came after users could define their own. Any of theirs that fits wins.
+fn built_in_yields(symbol: &str, operands: &[PgType]) -> bool {
+    match symbol {
+        "<~>" | "<%>" | "*=" | "*<>" | "*<" | "*<=" | "*>" | "*>=" => true,
+        "~~" | "!~~" => operands.contains(&PgType::Bytea),
+        _ => false,
     }
 }
 
