@@ -96,13 +96,14 @@ async fn cluster_records_no_index_until_finalization() -> Result<()> {
     client.batch_execute("set cluster setting cluster.preserve_downgrade_option = '4'").await?;
     client.batch_execute("create table sorted (id int primary key)").await?;
 
-    let cluster = "cluster sorted using sorted_pkey;
-        select indisclustered from pg_index where indrelid = 'sorted'::regclass";
-    assert_eq!(rows(&client, cluster).await?, ["f"]);
+    let is_marked = "select indisclustered from pg_index where indrelid = 'sorted'::regclass";
+    client.batch_execute("cluster sorted using sorted_pkey").await?;
+    assert_eq!(rows(&client, is_marked).await?, ["f"]);
 
     client.batch_execute("reset cluster setting cluster.preserve_downgrade_option").await?;
     client.batch_execute("set cluster setting version = '6'").await?;
-    assert_eq!(rows(&client, cluster).await?, ["t"]);
+    client.batch_execute("cluster sorted using sorted_pkey").await?;
+    assert_eq!(rows(&client, is_marked).await?, ["t"]);
     drop(client);
     node.stop().await
 }
