@@ -18,8 +18,6 @@ pub(super) struct Scope {
     pub has_group_by: bool,
     /// Calls that operators compute. Expressions refer to their columns.
     pub aggregates: Vec<(ColumnId, AggregateCall)>,
-    /// The aggregates that only unused windows call.
-    pub unused_aggregates: Vec<(ColumnId, AggregateCall)>,
     pub groupings: Vec<(ColumnId, Vec<Expr>)>,
     pub windows: Vec<(ColumnId, BoundWindow)>,
     pub set_functions: Vec<(ColumnId, Expr)>,

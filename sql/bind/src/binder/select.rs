@@ -34,46 +34,28 @@ impl Binder<'_> {
         })?;
         ordering.follow(&outputs);
         let locked = self.locked_tables(select, grouping.is_written)?;
-        let mut unused_sets = if locked.is_empty() { self.bind_unused_windows(tree, select) } else { Vec::new() };
+        // Released versions let an outer query lock the rows of a query with such a window.
+        let has_aggregating_window = locked.is_empty() && has_aggregating_window(tree, select);
 
         let scope = self.scope();
         let (mut windows, mut sets) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.set_functions));
-        let unused_aggregates = std::mem::take(&mut scope.unused_aggregates);
-        let is_grouped = grouping.is_written
-            || select.having.is_some()
-            || !scope.aggregates.is_empty()
-            || !scope.groupings.is_empty();
-        if is_grouped || !unused_aggregates.is_empty() {
+        let has_aggregates = has_aggregating_window || !scope.aggregates.is_empty() || !scope.groupings.is_empty();
+        if grouping.is_written || select.having.is_some() || has_aggregates {
             rel = expand(rel, take_used(&mut sets, grouping.keys.exprs().flat_map(Expr::columns).collect()));
             let later: Vec<ColumnId> =
-                windows.iter().map(|(id, _)| *id).chain(sets.iter().chain(&unused_sets).map(|(id, _)| *id)).collect();
+                windows.iter().map(|(id, _)| *id).chain(sets.iter().map(|(id, _)| *id)).collect();
             let exprs = outputs.iter_mut().map(|output| &mut output.expr).chain(&mut having).chain(ordering.exprs());
             let calls =
                 windows.iter_mut().flat_map(|(_, call)| call.exprs()).chain(sets.iter_mut().map(|(_, call)| call));
-            let exprs = Vec::from_iter(exprs.chain(calls));
-
-            if is_grouped || (locked.is_empty() && self.need_no_group_keys(&exprs, &later)) {
-                exprs.into_iter().try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
-                // Only a set-returning function needs the value of an unused aggregate.
-                if !unused_sets.is_empty() {
-                    self.scope().aggregates.extend(unused_aggregates);
-                }
-                if unused_sets.iter_mut().any(|(_, call)| self.regroup(call, &mut grouping, &later).is_err()) {
-                    unused_sets.clear();
-                }
-                rel = self.aggregate(rel, grouping)?.filter(having);
-            } else {
-                unused_sets.clear();
-            }
+            exprs.chain(calls).try_for_each(|expr| self.regroup(expr, &mut grouping, &later))?;
+            rel = self.aggregate(rel, grouping)?.filter(having);
         }
         if !sets.is_empty() {
             let used = windows.iter_mut().flat_map(|(_, call)| call.exprs()).flat_map(|expr| expr.columns()).collect();
             rel = expand(rel, take_used(&mut sets, used));
         }
 
-        let expands_first = !unused_sets.is_empty() || ordering.depends_on(&sets);
-        sets.extend(unused_sets);
-        let (before, behind) = if expands_first { (sets, Vec::new()) } else { (Vec::new(), sets) };
+        let (before, behind) = if ordering.depends_on(&sets) { (sets, Vec::new()) } else { (Vec::new(), sets) };
         let rel = expand(self.windows(rel, windows), before);
         let Query { rel, mut outputs } =
             self.finish(tree, Query { rel, outputs }, ordering, |rel| expand(rel, behind), around)?;
@@ -91,6 +73,15 @@ impl Binder<'_> {
     pub fn take_set_functions(&mut self) -> Rel {
         expand(Rel::default(), std::mem::take(&mut self.scope().set_functions))
     }
+}
+
+/// Whether an unused window has the `count(*)` that the resolver puts in the place of its aggregates.
+fn has_aggregating_window(tree: &Tree, select: &Select) -> bool {
+    let mut keys = tree.unused_windows(select).flat_map(|window| &window.partition_by);
+    keys.any(|key| match &tree[*key].kind {
+        def::NodeKind::Call(call) => call.syntax == def::CallSyntax::Star && call.over.is_none(),
+        _ => false,
+    })
 }
 
 /// Each row with those that set-returning functions make of it: side by side, but for those that take another's result.

@@ -1,7 +1,5 @@
 //! The operators that compute window functions.
 
-mod unused;
-
 use sql_catalog::definition::{self as def, Call, Tree};
 use sql_error::code;
 use sql_types::PgType;
