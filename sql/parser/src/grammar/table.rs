@@ -324,12 +324,7 @@ impl Grammar<'_, '_> {
             let name = self.behind("constraint", Self::name)?;
             let is_primary = self.one_of([("primary key", true), ("unique", false)])?;
             let index = self.expect("using index").and_then(|()| self.name())?;
-            let when = self.characteristics()?;
-            if when.is_some_and(|when| when.enforced == Some(false)) {
-                let kind = if is_primary { "PRIMARY KEY" } else { "UNIQUE" };
-                return Err(super::constraint::cannot_be_marked(kind, "NOT ENFORCED"));
-            }
-            return Ok(TableChange::AddUsingIndex { name, is_primary, index, when });
+            return Ok(TableChange::AddUsingIndex { name, is_primary, index, when: self.characteristics()? });
         }
         if self.at_constraint() {
             return Ok(match self.table_constraint()? {

@@ -82,6 +82,11 @@ pub(super) async fn add_using_index(
     if table.is_partitioned() {
         return Err(SqlError::unsupported("ADD CONSTRAINT USING INDEX on a partitioned table"));
     }
+    // PostgreSQL refuses this, but released versions accept it.
+    if when.is_some_and(|when| when.enforced == Some(false)) {
+        let message = format!("constraint \"{name}\" is enforced, because a key cannot be marked NOT ENFORCED");
+        ddl.warning(SqlError::new(code::WARNING, message));
+    }
 
     let refuse = |code, why: &str| Err(SqlError::new(code, format!("index \"{index}\" {why}")));
     let is_plain = |part: &IndexColumn| {
