@@ -44,8 +44,11 @@ impl Binder<'_> {
     pub fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.scopes.push(Scope::default());
         self.exprs.clauses.push(Clause::default());
+        // The grouping keys of an outer query are not recognized here, so folding cannot hide one.
+        let folds_costly_calls = std::mem::replace(&mut self.exprs.folds_costly_calls, true);
         let bound = bind(self);
 
+        self.exprs.folds_costly_calls = folds_costly_calls;
         self.scopes.pop();
         self.exprs.clauses.pop();
         bound
