@@ -108,8 +108,8 @@ pub struct Binder<'a> {
     pub source: Source<'a>,
     /// Whether calls of scalar functions that read tables may become subqueries.
     pub may_inline_subqueries: bool,
-    /// Whether one has.
-    pub has_inlined_subqueries: bool,
+    /// The IDs of the subqueries that have replaced calls, and of those within them.
+    pub inlined_subqueries: BTreeSet<usize>,
     /// Whether one of those calls is in a condition.
     pub has_inlined_conditions: bool,
     /// The columns in the select lists of EXISTS. Under `strict_privileges` they need SELECT, although unread.
@@ -165,7 +165,7 @@ impl<'a> Binder<'a> {
             has_steps: false,
             source: Source::Inline,
             may_inline_subqueries: false,
-            has_inlined_subqueries: false,
+            inlined_subqueries: BTreeSet::new(),
             has_inlined_conditions: false,
             discarded_columns: Columns::new(),
             grouped_tables: BTreeSet::new(),

@@ -40,4 +40,4 @@ pub(crate) use normalize::normalize;
 pub(crate) use open::bound_scan;
 pub(crate) use operator::{Operator, Output};
 pub(crate) use simplify::Simplifier;
-pub(crate) use unnest::{is_fallible_condition, split_exists};
+pub(crate) use unnest::{needs_guard, split_exists};

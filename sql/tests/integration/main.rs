@@ -25,6 +25,7 @@ mod event_triggers;
 mod execution_modes;
 mod flows;
 mod foreign_key_plans;
+mod guards;
 mod index_choice;
 mod index_conditions;
 mod index_only;

@@ -154,6 +154,7 @@ impl Binder<'_> {
             return None;
         }
 
+        let first_subplan = self.subplans + 1;
         let value = self.with_body_query(call, args, |inner, root, Query { rel, outputs }| {
             let [Output { name, expr }] = <[Output; 1]>::try_from(outputs).ok()?;
             let expr = inner.exprs.assign_to(expr, &call.result, String::new).ok()?;
@@ -168,7 +169,7 @@ impl Binder<'_> {
             (!inner.tables.is_empty() && !value.is_volatile() && Shortcut::SubqueryInlining.is_taken()).then_some(value)
         })?;
 
-        self.has_inlined_subqueries = true;
+        self.inlined_subqueries.extend(first_subplan..=self.subplans);
         self.has_inlined_conditions |=
             matches!(self.exprs.clause(), Clause::Row("WHERE" | "JOIN/ON") | Clause::Grouped("HAVING"));
         let value = if call.routine.is_strict { null_on_null_input(value, args) } else { value };

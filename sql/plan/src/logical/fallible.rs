@@ -82,7 +82,7 @@ fn cost(expr: &Expr) -> usize {
 }
 
 /// Whether the topmost operation has a result for all arguments. An invalid pattern does not count if all rows share it.
-fn is_total(expr: &Expr) -> bool {
+pub(super) fn is_total(expr: &Expr) -> bool {
     let takes = |is_such: fn(PgType) -> bool| expr.args.iter().all(|arg| is_such(arg.ty.base));
     match &expr.op {
         Op::Const(_) | Op::Column(_) | Op::Param(_) | Op::Operand(_) | Op::Field(_) => true,

@@ -48,7 +48,7 @@ struct Normalizer<'a> {
 impl Normalizer<'_> {
     fn query(&mut self, rel: &mut Rel, readers: Readers) {
         checkpoint::step();
-        let below = readers.below(&rel.node);
+        let below = readers.below(rel);
         rel.inputs.iter_mut().for_each(|input| level(|| self.query(input, below)));
         rel.node.for_each_expr_mut(|expr| self.subqueries_of(expr));
 

@@ -19,7 +19,7 @@ mod guards;
 mod hashed;
 mod keys;
 
-pub(crate) use guards::is_fallible_condition;
+pub(crate) use guards::needs_guard;
 pub(crate) use hashed::split_exists;
 
 use std::collections::BTreeSet;
@@ -60,20 +60,20 @@ pub(super) struct Readers {
     may_reject: bool,
     /// They test a subquery that may fail for the rows which the filter rejects.
     may_fail: bool,
-    /// They have another condition that may fail for those rows.
-    has_fallible_condition: bool,
+    /// They have another condition that [`needs_guard`].
+    needs_guard: bool,
 }
 
 impl Readers {
-    /// The readers of the inputs of `node`.
-    pub fn below(self, node: &Node) -> Readers {
-        match node {
+    /// The readers of the inputs of `rel`.
+    pub fn below(self, rel: &Rel) -> Readers {
+        match &rel.node {
             Node::Filter(conditions) | Node::Join(_, conditions) => Readers {
                 may_reject: true,
                 may_fail: self.may_fail || conditions.iter().any(has_fallible_subquery),
-                has_fallible_condition: self.has_fallible_condition || conditions.iter().any(is_fallible_condition),
+                needs_guard: self.needs_guard || conditions.iter().any(|condition| needs_guard(condition, &rel.inputs)),
             },
-            Node::Barrier => Readers { may_fail: false, has_fallible_condition: false, ..self },
+            Node::Barrier => Readers { may_fail: false, needs_guard: false, ..self },
             _ => self,
         }
     }
@@ -104,16 +104,16 @@ impl Unnesting<'_> {
         let guarded = tests.iter().rposition(has_fallible_subquery).filter(|last| *last > 0).map_or(0, |last| last + 1);
         let guards_all = readers.may_fail || guards::uses_fallible_column(&conditions, &input);
         let guarded = if guards_all { tests.len() } else { guarded };
-        let has_fallible_condition = readers.has_fallible_condition || conditions.iter().any(is_fallible_condition);
         let is_only_join = !readers.may_reject && tests.len() == 1 && is_one_source(&input);
         // A false condition without columns also saves reading a subquery that comes first.
         let gates = Vec::from_iter(conditions.iter().filter(|condition| !condition.uses(|_| true)).cloned());
 
         let mut left = input.then(Node::Filter(conditions));
+        let has_condition_to_guard = readers.needs_guard || guards::has_condition_to_guard(&left);
         let mut joins = Vec::new();
         let mut kept = Vec::new();
         for (position, test) in tests.into_iter().enumerate() {
-            let is_guard = has_fallible_condition && self.test(&test).is_some_and(|test| test.selects_by_index(&left));
+            let is_guard = has_condition_to_guard && self.test(&test).is_some_and(|test| test.selects_by_index(&left));
             let may_join = position >= guarded && !is_guard && joins.len() < JOINS_MAX;
             let join = may_join.then(|| self.join(&test, &left, is_only_join)).flatten();
             let is_key = |on: &Expr| on.op == Op::Compare(Comparison::Equal) && !may_fail(on);

@@ -113,7 +113,7 @@ pub(crate) struct Planned {
     /// Those whose rows it may lock or change, each with the mode for that.
     pub row_modes: Vec<TableUse>,
     has_locking_clause: bool,
-    has_inlined_subqueries: bool,
+    inlined_subqueries: BTreeSet<usize>,
     has_inlined_conditions: bool,
     /// Whether a constant may hold the time of planning.
     pub has_frozen_time: bool,
@@ -215,9 +215,10 @@ impl Planned {
     /// Whether replacing calls by subqueries has changed what the statement does.
     fn needs_real_calls(&self) -> bool {
         // A call must see the role, settings and tables that earlier calls leave, and locks no rows of its tables.
-        (self.has_inlined_subqueries && (self.calls_session || self.has_locking_clause))
+        (!self.inlined_subqueries.is_empty() && (self.calls_session || self.has_locking_clause))
             // Subqueries are tested last, but a call may keep rows from a later condition that would fail for them.
-            || (self.has_inlined_conditions && self.plan.tree().is_some_and(|plan| plan.has_fallible_condition()))
+            || (self.has_inlined_conditions
+                && self.plan.tree().is_some_and(|plan| plan.has_condition_to_guard(&self.inlined_subqueries)))
     }
 
     fn bind(
@@ -263,7 +264,7 @@ impl Planned {
                 _constants: constants.resize(binder.exprs.constant_growth_bytes()).map(|()| constants)?,
                 row_modes: row_modes(&changed, &binder),
                 has_locking_clause: binder.locks_rows.is_some(),
-                has_inlined_subqueries: binder.has_inlined_subqueries,
+                inlined_subqueries: binder.inlined_subqueries.clone(),
                 has_inlined_conditions: binder.has_inlined_conditions,
                 has_frozen_time: false,
                 reads_tables: !binder.scanned.is_empty()

@@ -1,5 +1,6 @@
 //! The plan of a statement, or of a part that the executor starts separately.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,7 +9,7 @@ use sql_bind::tree::{Expr, Subquery, Traits};
 
 use super::modes::Conditions;
 use super::{PhysicalNode, PhysicalPlan, Subplans};
-use crate::logical::is_fallible_condition;
+use crate::logical::needs_guard;
 
 /// A tree of operators with a projection above it.
 #[derive(Debug, Default)]
@@ -63,20 +64,27 @@ impl QueryPlan {
         &self.subplans[&subquery.id]
     }
 
-    /// Whether a filter or a join anywhere in it has a condition without a subquery that may fail for some rows.
-    pub fn has_fallible_condition(&self) -> bool {
+    /// Whether a filter or a join has a condition without a subquery that may fail on ordinary data. The subqueries with
+    /// the `skipped` IDs are not examined.
+    pub fn has_condition_to_guard(&self, skipped: &BTreeSet<usize>) -> bool {
+        let subplans = self.subplans.iter().filter(|(id, _)| !skipped.contains(*id)).map(|(_, plan)| &**plan);
+        let mut pending = Vec::from_iter(subplans.chain([&self.root]));
+        let mut seen_ctes = BTreeSet::new();
         let mut found = false;
-        let mut visit = |plan: &PhysicalPlan| {
-            if matches!(plan.node, PhysicalNode::Filter { .. } | PhysicalNode::Join { .. } | PhysicalNode::Probe(_)) {
-                plan.node.for_each_expr(|condition| found |= is_fallible_condition(condition));
+        while let Some(plan) = pending.pop() {
+            pending.extend(&plan.inputs);
+            match &plan.node {
+                PhysicalNode::Cte { cte, .. } => pending.extend(seen_ctes.insert(cte.id).then_some(&cte.root)),
+                PhysicalNode::Filter { .. } | PhysicalNode::Join { .. } | PhysicalNode::Probe(_) => {
+                    plan.node.for_each_expr(|condition| found |= needs_guard(condition, &[]))
+                }
+                _ => {}
             }
-        };
-        self.root.walk_with_subplans(&self.subplans, &mut visit);
-        self.subplans.values().for_each(|plan| plan.walk_with_subplans(&self.subplans, &mut visit));
+        }
 
         found
-            || self.mutation().is_some_and(|write| write.input.has_fallible_condition())
-            || self.ctes.iter().any(|cte| cte.plan.has_fallible_condition())
+            || self.mutation().is_some_and(|write| write.input.has_condition_to_guard(skipped))
+            || self.ctes.iter().any(|cte| cte.plan.has_condition_to_guard(skipped))
     }
 
     /// A plan with the same columns and subqueries, for operators that were taken from this one.
