@@ -29,6 +29,24 @@ const ROCKSDB: Option<OpenRocksDb> = Some(kv_rocksdb::open);
 #[cfg(not(feature = "rocksdb"))]
 const ROCKSDB: Option<OpenRocksDb> = None;
 
+/// Limits glibc's malloc, which RocksDB uses, to a few arenas, unless `MALLOC_ARENA_MAX` is set. By default nearly every thread
+/// has its own, and each keeps the most that it ever held of the block cache. Letting jemalloc replace malloc would
+/// deadlock the process under libfaketime.
+#[cfg(all(feature = "jemalloc", target_os = "linux", target_env = "gnu"))]
+fn limit_malloc_arenas() {
+    const CPUS_PER_ARENA: usize = 4;
+
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none() {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let arenas = i32::try_from(cpus / CPUS_PER_ARENA).unwrap_or(i32::MAX).max(2);
+        // SAFETY: `mallopt` takes no pointers, and no other thread uses malloc yet.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, arenas) };
+    }
+}
+
 fn main() -> ExitCode {
+    #[cfg(all(feature = "jemalloc", target_os = "linux", target_env = "gnu"))]
+    limit_malloc_arenas();
+
     meridian_cli::main(ROCKSDB)
 }
