@@ -64,9 +64,17 @@ impl Binder<'_> {
         if args.len() > GROUPING_ARGS_MAX {
             return fail(code::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments");
         }
-        let args = self.arguments(tree, args)?;
-        let depth = self.owner(args.iter())?;
-        Ok(self.intern(depth, |scope| &mut scope.groupings, args, PgType::Int4.into(), false))
+        let mut bound = self.arguments(tree, args)?;
+        let depth = self.owner(bound.iter())?;
+
+        // The arguments must be folded like the keys of their query.
+        if depth < self.depth() && self.scopes[depth].keeps_costly_calls {
+            let folds_costly_calls = std::mem::replace(&mut self.exprs.folds_costly_calls, false);
+            let unfolded = self.arguments(tree, args);
+            self.exprs.folds_costly_calls = folds_costly_calls;
+            bound = unfolded?;
+        }
+        Ok(self.intern(depth, |scope| &mut scope.groupings, bound, PgType::Int4.into(), false))
     }
 
     /// The depth of the query that aggregates over these.

@@ -16,6 +16,8 @@ pub(super) struct Scope {
     pub items: Vec<Item>,
 
     pub has_group_by: bool,
+    /// Whether it leaves costly calls unfolded, as of the start of the subquery that is being bound.
+    pub keeps_costly_calls: bool,
     /// Calls that operators compute. Expressions refer to their columns.
     pub aggregates: Vec<(ColumnId, AggregateCall)>,
     pub groupings: Vec<(ColumnId, Vec<Expr>)>,
@@ -42,10 +44,13 @@ impl Binder<'_> {
 
     /// Binds something as a query within the one at hand.
     pub fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        // Only GROUPING recognizes the keys of an outer query, so elsewhere folding cannot hide one.
+        let folds_costly_calls = std::mem::replace(&mut self.exprs.folds_costly_calls, true);
+        if let Some(outer) = self.scopes.last_mut() {
+            outer.keeps_costly_calls = !folds_costly_calls;
+        }
         self.scopes.push(Scope::default());
         self.exprs.clauses.push(Clause::default());
-        // The grouping keys of an outer query are not recognized here, so folding cannot hide one.
-        let folds_costly_calls = std::mem::replace(&mut self.exprs.folds_costly_calls, true);
         let bound = bind(self);
 
         self.exprs.folds_costly_calls = folds_costly_calls;
