@@ -35,6 +35,8 @@ const FALLIBLE: &[&str] = &[
     "1 / balance > 0",
     "7 % id > 0",
     "sqrt(balance) > 1",
+    "date '2026-02-01' - created::date > 30",
+    "'10' LIKE code",
     "substr(code, 1, id - 5) = '10'",
 ];
 

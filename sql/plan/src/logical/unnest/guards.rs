@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use sql_bind::tree::{Columns, Comparison, Expr, JoinKind, Node, Op, Rel, Scan, SubqueryKind, Traits};
 use sql_error::stack::level;
-use sql_types::BinaryOperator;
+use sql_types::{BinaryOperator, PgType};
 
 use super::{Test, any_scan, has_unique_index, is_indexed};
 use crate::logical::fallible::is_total;
@@ -93,6 +93,8 @@ fn may_reject_data(expr: &Expr, inputs: &[Rel]) -> bool {
 fn validates_input(expr: &Expr) -> bool {
     let checked = match &expr.op {
         _ if is_total(expr) => return false,
+        // Infinite dates are common, and have no difference.
+        Op::Arithmetic(BinaryOperator::Subtract) if expr.args[1].ty.base == PgType::Date => &expr.args[..],
         Op::Arithmetic(BinaryOperator::Add | BinaryOperator::Subtract | BinaryOperator::Multiply) => return false,
         Op::Negate | Op::Row => return false,
         Op::Arithmetic(BinaryOperator::Divide | BinaryOperator::Modulo) => &expr.args[1..],
@@ -112,9 +114,10 @@ fn checked_arguments<'a>(name: &str, args: &'a [Expr]) -> &'a [Expr] {
     match (name, args) {
         ("abs" | "ceil" | "ceiling" | "floor" | "round" | "trunc" | "sign" | "greatest" | "least" | "age", _) => &[],
         ("concat" | "concat_ws" | "left" | "right" | "ltrim" | "rtrim" | "replace" | "strpos" | "position", _) => &[],
-        ("char_length" | "octet_length" | "md5" | "~~" | "~~*" | "->" | "->>" | "#>" | "#>>", _) => &[],
+        ("char_length" | "octet_length" | "md5" | "->" | "->>" | "#>" | "#>>", _) => &[],
         ("array_length" | "cardinality", _) => &[],
         ("extract" | "date_part" | "date_trunc" | "timezone", [unit, _]) => std::slice::from_ref(unit),
+        ("~~" | "~~*", [_, pattern @ ..]) => pattern,
         ("substr" | "substring" | "split_part" | "to_char" | "mod" | "div", [_, rest @ ..]) => rest,
         _ => args,
     }
