@@ -131,7 +131,14 @@ impl TableStatistics {
         value: &Datum,
     ) -> Option<f64> {
         let common = self.terms.get(&index.id)?;
-        terms::matching_fraction(common, &table.term_kind(index, 0).search(operator, value))
+        let lists = table.term_kind(index, 0).search(operator, value);
+        if operator != "=" {
+            return terms::matching_fraction(common, &lists);
+        }
+
+        // The terms of one value occur together, so the product of their frequencies would be far too small.
+        let fractions: Option<Vec<f64>> = lists.chunks(1).map(|list| terms::matching_fraction(common, list)).collect();
+        fractions?.into_iter().reduce(f64::min)
     }
 
     /// Those of a column, unless it is newer than they are.

@@ -124,8 +124,10 @@ fn trigrams_serve_equality_unless_it_ignores_differences() {
                 FROM generate_series(1, 3000) g;
             CREATE INDEX by_owner ON tasks (owner); CREATE INDEX ON tasks USING gin (s gin_trgm_ops); ANALYZE tasks";
         run(&mut a, common).await.expect("loaded");
-        let plan = run(&mut a, "EXPLAIN SELECT id FROM tasks WHERE owner = 5 AND s = 'in progress'").await;
-        assert!(format!("{plan:?}").contains("by_owner"), "{plan:?}");
+        for value in ["in progress", "progress"] {
+            let plan = run(&mut a, &format!("EXPLAIN SELECT id FROM tasks WHERE owner = 5 AND s = '{value}'")).await;
+            assert!(format!("{plan:?}").contains("by_owner"), "{plan:?}");
+        }
 
         for without_trigrams in ["s = ''", "s = '?!'"] {
             let found = run(&mut a, &format!("SELECT id FROM t WHERE {without_trigrams}")).await;

@@ -302,24 +302,26 @@ fn indexed_fraction(scan: &Scan, path: &Path, predicate: &Expr) -> f64 {
 /// The fraction of the rows that a search of an inverted index finds, if it only compares ordered columns or asks for
 /// common terms.
 fn searched_fraction<'a>(scan: &Scan, path: &Path, column: impl Fn(usize) -> Option<Column<'a>>) -> Option<f64> {
+    let by_terms = |at: usize, symbol: &str, value: &Expr| {
+        let statistics = scan.statistics.as_ref().filter(|_| at == 0)?;
+        statistics.searched_fraction(&scan.table, path.index_in(&scan.table), symbol, value.as_const()?)
+    };
+
     let mut fraction = 1.0;
     let mut bounds = BTreeMap::<usize, Vec<_>>::new();
     for bound in &path.bounds {
         let Bound::Search(at, operator, value) = bound else { continue };
         match operator {
-            // The terms of one value occur together, so the product of their frequencies would be far too small.
-            SearchOperator::Compare(Comparison::Equal) | SearchOperator::Symbol("=") => {
-                fraction *= column(*at)?.equal(value.as_const())
+            SearchOperator::Compare(Comparison::Equal) => fraction *= column(*at)?.equal(value.as_const()),
+            // It also fetches the other rows that have all the value's terms.
+            SearchOperator::Symbol("=") => {
+                fraction *= column(*at)?.equal(value.as_const()).max(by_terms(*at, "=", value).unwrap_or(0.0));
             }
             SearchOperator::Compare(by) => bounds.entry(*at).or_default().push((*by, value)),
             SearchOperator::AnyOf => fraction *= column(*at)?.among(value),
             SearchOperator::IsNull => fraction *= column(*at)?.statistics.null_fraction,
-            SearchOperator::Symbol(symbol) if *at == 0 => {
-                let index = path.index_in(&scan.table);
-                fraction *=
-                    scan.statistics.as_ref()?.searched_fraction(&scan.table, index, symbol, value.as_const()?)?;
-            }
-            SearchOperator::Prefix | SearchOperator::Symbol(_) => return None,
+            SearchOperator::Symbol(symbol) => fraction *= by_terms(*at, symbol, value)?,
+            SearchOperator::Prefix => return None,
         }
     }
     bounds.iter().try_fold(fraction, |fraction, (at, bounds)| Some(fraction * column(*at)?.within(bounds)))
