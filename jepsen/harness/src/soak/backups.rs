@@ -15,6 +15,9 @@ use crate::database::ProcessDatabase;
 const PASSPHRASE: &str = "encryption_passphrase = 'soak'";
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Reading all tables beside the load takes long, but must end before garbage collection passes the backup's time.
+const FINGERPRINT_TIMEOUT: Duration = Duration::from_secs(200);
+
 // Columns of SHOW SCHEDULES, and of SHOW BACKUP.
 const STATE: usize = 4;
 const JOBS_RUNNING: usize = 6;
@@ -61,7 +64,8 @@ impl Backups {
     /// Takes the fingerprints of each new backup, unless faults prevent that.
     pub async fn follow(&mut self, end: Instant) {
         while Instant::now() < end {
-            if let Ok(Err(error)) = tokio::time::timeout(POLL_INTERVAL * 12, self.note_newest()).await {
+            let noted = tokio::time::timeout(FINGERPRINT_TIMEOUT, self.note_newest()).await;
+            if let Err(error) = noted.context("the tables were not read in time").flatten() {
                 tracing::warn!(error = format!("{error:#}"), "a backup has no fingerprints yet");
             }
             sleep(POLL_INTERVAL).await;
