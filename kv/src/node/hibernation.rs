@@ -157,8 +157,8 @@ impl Shared {
                 asking += usize::from(self.look_after_membership(held, rarely));
             }
             let Some(decision) = replicate_queue::decision_about(self, held, &cluster, &openings) else { continue };
-            if matches!(decision.action, Action::TransferLease { .. }) && self.lease_transfers.available_permits() == 0
-            {
+            let has_slot = self.maintenance.lease_transfers.available_permits() > 0;
+            if matches!(decision.action, Action::TransferLease { .. }) && !has_slot {
                 continue;
             }
             let becomes_global = self.lead_change(&held.replica.descriptor()).is_some();

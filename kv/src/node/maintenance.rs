@@ -42,11 +42,12 @@ const PAST_MAX: usize = 16;
 const READS_KEPT_NS: u64 = 10_000_000_000;
 
 /// What the loop remembers between rounds.
-#[derive(Default)]
 pub(super) struct Maintenance {
     state: Mutex<State>,
     /// Held by the one sweep that runs at a time.
     sweep_turn: tokio::sync::Mutex<()>,
+    /// A permit for each lease transfer that may be under way.
+    pub(super) lease_transfers: tokio::sync::Semaphore,
 }
 
 #[derive(Default)]
@@ -85,6 +86,11 @@ pub(super) struct PastDecision {
 }
 
 impl Maintenance {
+    pub(super) fn new(lease_transfers_max: usize) -> Self {
+        let lease_transfers = tokio::sync::Semaphore::new(lease_transfers_max);
+        Maintenance { state: Mutex::default(), sweep_turn: tokio::sync::Mutex::default(), lease_transfers }
+    }
+
     /// Forgets ranges of which there is no replica here any more.
     pub(super) fn keep_only(&self, is_held: impl Fn(u64) -> bool) {
         let mut state = self.state.lock();

@@ -137,7 +137,8 @@ pub(super) async fn process(shared: &Shared, held: &Held) {
             }
             // The decision is made again after the wait, since nodes may have failed meanwhile.
             action if moves_lease(action, &view) && transfer_slot.is_none() => {
-                transfer_slot = tokio::time::timeout(SLOT_WAIT, shared.lease_transfers.acquire()).await.ok();
+                let slot = shared.maintenance.lease_transfers.acquire();
+                transfer_slot = tokio::time::timeout(SLOT_WAIT, slot).await.ok();
             }
             action if is_optional(action, &view, &cluster) && !shared.take_move(&cluster, &view, action) => {
                 break;

@@ -259,13 +259,7 @@ impl Session {
                         }
                     }
                 }
-                Err(error) => {
-                    // The checks at the end of a statement can fail a PREPARE that has already taken its name.
-                    if matches!(**prepared.statement.kind, StatementKind::Prepare { .. }) {
-                        mark.restore_prepared(self);
-                    }
-                    if let Some(as_of) = &mut self.open.as_of { as_of.retry_further_back(error) } else { error }
-                }
+                Err(error) => self.after_failure(error, prepared, &mark),
             };
             if self.procedure.ended != transactions_ended && !mutation::is(Mutant::ProcedureRetried) {
                 return Err(procedure::without_retry(error));
@@ -286,6 +280,15 @@ impl Session {
                 deadline.hold(&options.cancel, outcome).await?;
             }
         }
+    }
+
+    /// Returns the error of a failed attempt, which may now ask for a retry at an older snapshot.
+    fn after_failure(&mut self, error: SqlError, prepared: &Prepared, mark: &AttemptMark) -> SqlError {
+        // The checks at the end of a statement can fail a PREPARE that has already taken its name.
+        if matches!(**prepared.statement.kind, StatementKind::Prepare { .. }) {
+            mark.restore_prepared(self);
+        }
+        if let Some(as_of) = &mut self.open.as_of { as_of.retry_further_back(error) } else { error }
     }
 
     /// Discards the transaction of a failed attempt, and pauses before the next.
