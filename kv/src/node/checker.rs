@@ -13,6 +13,7 @@
 //! [newest write](crate::api::NewestWrite).
 
 mod difference;
+mod span;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,12 +27,11 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::Shared;
-use crate::api::{KvError, Span, error_detail};
+use crate::api::{KvError, error_detail};
 use crate::consistency::{Answer, CheckStatus, Piece, Verdict, judge};
 use crate::descriptor::{RangeDescriptor, ReplicaDescriptor};
 use crate::message::{
-    AskCheck, CheckRange, CheckState, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, RangeChecked,
-    ReadChecked,
+    AskCheck, CheckState, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind, RangeChecked, ReadChecked,
 };
 use crate::pace::now;
 use crate::replica::CheckAnswer;
@@ -58,9 +58,6 @@ const SLOWNESS_MAX: u32 = 16;
 
 /// Checks that somebody asked for at a time, on one node.
 const ASKED_FOR_MAX: usize = 2;
-
-/// How long a range that had no leader is left to elect one.
-const ELECTION_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a node remembers of its checks.
 pub(super) struct Checker {
@@ -340,72 +337,6 @@ impl Shared {
                 tracing::warn!(range_id, %error, "failed to remove inconsistent replicas from service; the next check retries")
             }
         }
-    }
-
-    /// Compares the replicas of every range that overlaps a span, one range after the other.
-    pub(super) async fn check_span(&self, span: Span) -> Result<Vec<CheckInfo>, KvError> {
-        let mut checked = Vec::new();
-        for range in self.measured_ranges(span).await? {
-            let (descriptor, holder) = (range.descriptor, range.leaseholder);
-            let time = self.time_to_check(range.bytes.unwrap_or(0)) * 2;
-            let (status, detail) = match self.check_anywhere(&descriptor, holder, time).await {
-                Ok(checked) => (checked.status(), checked.detail),
-                Err(words) => (CheckStatus::Indeterminate, words),
-            };
-            checked.push(CheckInfo { descriptor, status, detail });
-        }
-        Ok(checked)
-    }
-
-    /// Has the range's leader check it. One that was being elected meanwhile is asked in a second pass.
-    async fn check_anywhere(
-        &self,
-        range: &RangeDescriptor,
-        holder: Option<u64>,
-        time: Duration,
-    ) -> Result<RangeChecked, String> {
-        let live = range.voters().filter(|voter| self.registry.is_live(voter.node_id)).count();
-        match self.check_at_leader(range, holder, time).await {
-            Err(_) if live > range.voters().count() / 2 => {
-                tokio::time::sleep(ELECTION_PAUSE).await;
-                self.check_at_leader(range, holder, time).await
-            }
-            checked => checked,
-        }
-    }
-
-    /// Asks one node after the other, until one leads the range.
-    async fn check_at_leader(
-        &self,
-        range: &RangeDescriptor,
-        holder: Option<u64>,
-        time: Duration,
-    ) -> Result<RangeChecked, String> {
-        let mut nodes: Vec<u64> = range.replicas.iter().map(|replica| replica.node_id).collect();
-        nodes.sort_by_key(|node| (holder != Some(*node), !self.registry.is_live(*node), *node));
-        let mut words = "the range has no replicas".to_owned();
-        for node in nodes {
-            let own = node == self.identity.node_id;
-            let checked = match own {
-                true => self.check_range(range.range_id).await.map_err(|error| error.to_string()),
-                false => match self
-                    .ask_node(node, NodeRequestKind::CheckRange(CheckRange { range_id: range.range_id }), time)
-                    .await
-                {
-                    Ok(NodeAnswerKind::RangeChecked(checked)) => Ok(checked),
-                    Ok(NodeAnswerKind::Error(error)) => {
-                        Err(error.kind.map_or_else(|| "refused".to_owned(), |error| error.to_string()))
-                    }
-                    Ok(_) => Err("it answered with something else".to_owned()),
-                    Err(words) => Err(words),
-                },
-            };
-            match checked {
-                Ok(checked) => return Ok(checked),
-                Err(why) => words = format!("n{node}: {why}"),
-            }
-        }
-        Err(words)
     }
 }
 

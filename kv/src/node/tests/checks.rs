@@ -204,3 +204,53 @@ fn checks_beside_writes_and_splits_find_nothing() {
         });
     }
 }
+
+/// Like [`with_rows`], with a first range of rows whose check takes many seconds.
+async fn with_slow_checks(seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(seed);
+    (cluster.settings.check_interval_ms, cluster.settings.merge_after_ms) = (0, 2_000);
+    cluster.settings.check_bytes_a_second = 10_000;
+    for _ in 0..3 {
+        cluster.add("").await;
+    }
+    for number in 0..60 {
+        let size = if number < 20 { 20_000 } else { 10 };
+        cluster.put(1, format!("k{number:02}"), "v".repeat(size)).await.expect("written");
+    }
+    for at in ["k20", "k40"] {
+        assert_ne!(cluster.node(1).admin().split_at(row(at)).await.expect("split"), 0);
+    }
+    cluster.replicated(3).await;
+    cluster
+}
+
+#[test]
+fn ranges_that_merge_after_they_were_listed_are_checked_as_one() {
+    simulate(470, async {
+        let cluster = with_slow_checks(470).await;
+        let merge = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            cluster.node(1).admin().unsplit(Span { start: row("k30"), end: row("k50") }).await.expect("unsplit");
+        };
+        let (checked, ()) = tokio::join!(check(&cluster, 2), merge);
+        assert!(checked.iter().all(|range| range.status == CheckStatus::Consistent), "{checked:?}");
+        let last = &checked.last().expect("a range").descriptor;
+        assert!(last.contains(&row("k20")) && last.contains(&row("k59")), "{checked:?}");
+        assert!(checked.windows(2).all(|pair| pair[0].descriptor.end == pair[1].descriptor.start), "{checked:?}");
+    });
+}
+
+#[test]
+fn both_halves_of_a_range_that_splits_after_it_was_listed_are_checked() {
+    simulate(471, async {
+        let cluster = with_slow_checks(471).await;
+        cluster.change_beneath(3, flip("k55"));
+        let split = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            cluster.node(1).admin().split_at(row("k50")).await.expect("split");
+        };
+        let (checked, ()) = tokio::join!(check(&cluster, 2), split);
+        let last = checked.last().expect("a range");
+        assert_eq!((&last.descriptor.start, last.status), (&row("k50"), CheckStatus::Inconsistent), "{checked:?}");
+    });
+}
