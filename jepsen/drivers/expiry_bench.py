@@ -11,6 +11,7 @@ from pathlib import Path
 from consumers import until
 from migration_servers import Cluster, cluster, query
 from replication_bench import load, spread, with_pgbench_tables
+from samples import record, save
 
 LOADED_AT_ONCE = 100_000
 SECONDS_MAX = 1800
@@ -49,8 +50,8 @@ class ExpiryJob:
         until("the next batch", lambda: self.state()[1] > before[1] or self.state()[0] == "succeeded")
 
 
-def measure(nodes: Cluster, rows: int, runs: int, seconds: int) -> None:
-    address = with_pgbench_tables(nodes.ports, "expiry")
+def measure(nodes: Cluster, scale: int, rows: int, runs: int, seconds: int) -> None:
+    address = with_pgbench_tables(nodes.ports, "expiry", scale)
     job = ExpiryJob(address, rows)
     load(address, seconds)
 
@@ -66,6 +67,9 @@ def measure(nodes: Cluster, rows: int, runs: int, seconds: int) -> None:
         job.pause()
     print(f"TPC-B alone: {spread(plain)} a second")
     print(f"beside the job: {spread(ratios)} of that, while it deletes {spread(rates)} rows a second", flush=True)
+    record("pgbench", "per second alone", *plain)
+    record("pgbench", "share beside the job", *ratios)
+    record("job", "rows a second beside pgbench", *rates)
 
     job.resume()
     start, before = time.monotonic(), job.state()[1]
@@ -73,7 +77,9 @@ def measure(nodes: Cluster, rows: int, runs: int, seconds: int) -> None:
     while job.state()[0] == "running":
         assert time.monotonic() - start < SECONDS_MAX, "the job does not end"
         time.sleep(10)
-    print(f"alone, it deletes at least {(rows - before) / (time.monotonic() - start):.0f} rows a second")
+    rate = (rows - before) / (time.monotonic() - start)
+    print(f"alone, it deletes at least {rate:.0f} rows a second")
+    record("job", "rows a second alone", rate)
     assert job.state() == ("succeeded", rows)
     assert query(address, "SELECT count(*) FROM sessions") == [(0,)]
 
@@ -85,10 +91,13 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=5, help="the pairs of runs")
     parser.add_argument("--seconds", type=int, default=10, help="the length of a run")
     parser.add_argument("--port", type=int, default=27430, help="the first of 9 free ports")
+    parser.add_argument("--scale", type=int, default=10, help="pgbench's scale factor")
+    parser.add_argument("--report", type=Path, help="a directory for the figures, as JSON")
     arguments = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as name, cluster(arguments.meridian, arguments.port, Path(name)) as nodes:
-        measure(nodes, arguments.rows, arguments.runs, arguments.seconds)
+        measure(nodes, arguments.scale, arguments.rows, arguments.runs, arguments.seconds)
+    save(arguments.report)
 
 
 if __name__ == "__main__":

@@ -14,9 +14,11 @@ from pathlib import Path
 
 from consumers import contents, new_database, until
 from migration_servers import Cluster, cluster, connect, postgresql, postgresql_programs, query
+from samples import record, save
 
 PROGRAMS = postgresql_programs(15)
 RUNS = 3
+NODE_MIB_MIN = 256
 SLOT_LAG = "SELECT pg_wal_lsn_diff('{}', confirmed_flush_lsn) FROM pg_replication_slots"
 SPARE_BYTES = "SELECT safe_wal_size FROM pg_replication_slots"
 
@@ -32,10 +34,10 @@ def load(address: str, seconds: int, *flags: str) -> float:
     return pgbench(address, "-n", "-Mprepared", "-c15", "-j2", f"-T{seconds}", *flags)
 
 
-def with_pgbench_tables(ports: list[int], name: str, steps: str = "tgvp") -> str:
+def with_pgbench_tables(ports: list[int], name: str, scale: int, steps: str = "tgvp") -> str:
     address = new_database(ports, name)
     query(address, f"ALTER DATABASE {name} SET default_transaction_isolation = 'read committed'")
-    pgbench(address, "-iq", "-s10", f"-I{steps}")
+    pgbench(address, "-iq", f"-s{scale}", f"-I{steps}")
     query(address, "CREATE PUBLICATION everything FOR ALL TABLES")
     return address
 
@@ -90,8 +92,8 @@ def await_cleanup(address: str) -> None:
     until("the sequencer's end", lambda: not any({"CHANGE LOG", "running"} <= set(row) for row in query(address, "SHOW JOBS")))
 
 
-def publishing(nodes: Cluster, seconds: int, is_split: bool) -> None:
-    address = with_pgbench_tables(nodes.ports, "publishing")
+def publishing(nodes: Cluster, scale: int, seconds: int, is_split: bool) -> None:
+    address = with_pgbench_tables(nodes.ports, "publishing", scale)
     for table in ["accounts", "branches", "history", "tellers"] if is_split else []:
         query(address, f"ALTER TABLE pgbench_{table} SPLIT AT VALUES (0)")
 
@@ -117,6 +119,12 @@ def publishing(nodes: Cluster, seconds: int, is_split: bool) -> None:
     print(f"with an unread slot: {spread(recorded)} of that; with a consumer: {spread(consumed)}")
     percentiles = statistics.quantiles(delays, n=100)
     print(f"delay of {len(delays)} probes: median {percentiles[49]:.2f} s, 99th percentile {percentiles[98]:.2f} s")
+
+    record("throughput", "without a slot", *plain)
+    record("share of throughput", "unread slot", *recorded)
+    record("share of throughput", "consumer", *consumed)
+    record("delay", "median", percentiles[49])
+    record("delay", "p99", percentiles[98])
 
 
 def sequencer(nodes: Cluster, seconds: int) -> None:
@@ -147,13 +155,14 @@ def sequencer(nodes: Cluster, seconds: int) -> None:
     query(address, f"RESUME JOB {job}")
     query(address, "SELECT pg_drop_replication_slot('idle')")
     print(f"the sequencer orders {spread(rates)} transactions a second")
+    record("sequencer", "per second", *rates)
 
 
-def subscribing(nodes: Cluster, port: int, seconds: int) -> None:
-    source = with_pgbench_tables([port], "subscribing")
+def subscribing(nodes: Cluster, port: int, scale: int, seconds: int) -> None:
+    source = with_pgbench_tables([port], "subscribing", scale)
     peak = statistics.median(load(source, seconds) for _ in range(RUNS))
 
-    target = with_pgbench_tables(nodes.ports, "subscribing", "tp")
+    target = with_pgbench_tables(nodes.ports, "subscribing", scale, "tp")
     query(target, f"CREATE SUBSCRIPTION s CONNECTION '{source}' PUBLICATION everything")
     until("the copy", lambda: query(target, "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel")[0][0])
 
@@ -165,6 +174,8 @@ def subscribing(nodes: Cluster, port: int, seconds: int) -> None:
         behind.append(time.monotonic() - start)
     assert contents(source) == contents(target), "the subscriber differs"
     print(f"PostgreSQL's peak is {peak:.0f} a second. At {spread(rates)}, the subscriber ends {spread(behind)} s behind")
+    record("subscriber", "per second", *rates)
+    record("subscriber", "seconds behind", *behind)
     query(target, "DROP SUBSCRIPTION s")
 
 
@@ -194,6 +205,8 @@ def large_transaction(nodes: Cluster, port: int, megabytes: int) -> None:
     status = [Path(f"/proc/{node.pid}/status").read_text() for node in nodes.processes.values()]
     peak = max(int(re.findall(r"VmHWM:\s*(\d+)", text)[0]) for text in status) >> 10
     print(f"{megabytes} MiB in one transaction: applied in {applied:.0f} s, sent on in {sent:.0f} s; peak {peak} MiB a node")
+    for column, figure in {"MiB": megabytes, "applied": applied, "sent": sent, "peak MiB": peak}.items():
+        record("large transaction", column, figure)
     query(target, "DROP SUBSCRIPTION s")
 
 
@@ -205,23 +218,26 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=8, help="the length of a run")
     parser.add_argument("--megabytes", type=int, default=1024, help="the large transaction, and then each node's memory")
     parser.add_argument("--split", action="store_true", help="when publishing, give pgbench's tables separate ranges")
+    parser.add_argument("--scale", type=int, default=10, help="pgbench's scale factor")
+    parser.add_argument("--report", type=Path, help="a directory for the figures, as JSON")
     arguments = parser.parse_args()
 
     port = arguments.port + 9
-    flags = [f"--memory-mib={arguments.megabytes}"] if arguments.measurement == "large" else []
+    flags = [f"--memory-mib={max(arguments.megabytes, NODE_MIB_MIN)}"] if arguments.measurement == "large" else []
     with (
         tempfile.TemporaryDirectory() as name,
         cluster(arguments.meridian, arguments.port, Path(name), *flags) as nodes,
         postgresql(PROGRAMS, port, Path(name) / "postgresql.log", syncs=True),
     ):
         if arguments.measurement == "publishing":
-            publishing(nodes, arguments.seconds, arguments.split)
+            publishing(nodes, arguments.scale, arguments.seconds, arguments.split)
         elif arguments.measurement == "sequencer":
             sequencer(nodes, arguments.seconds)
         elif arguments.measurement == "subscribing":
-            subscribing(nodes, port, arguments.seconds)
+            subscribing(nodes, port, arguments.scale, arguments.seconds)
         else:
             large_transaction(nodes, port, arguments.megabytes)
+    save(arguments.report)
 
 
 if __name__ == "__main__":

@@ -10,10 +10,10 @@ from typing import Any
 
 import psycopg
 from psycopg.pq.abc import PGresult
+from samples import record, save
 from servers import eventually, running
 
 BATCH = 100
-PAIRS = 500
 # The settings with and without each feature.
 FEATURES = {
     "pg_stat_statements": ("RESET ALL", "SET pg_stat_statements.track = none"),
@@ -38,7 +38,7 @@ def batch_time(db: psycopg.Connection[Any], pid: int, settings: str, read: Calla
     return cpu_nanoseconds(pid) - before
 
 
-def measure(db: psycopg.Connection[Any], pid: int) -> None:
+def measure(db: psycopg.Connection[Any], pid: int, pairs: int) -> None:
     db.execute("CREATE TABLE t (k int PRIMARY KEY, n int)")
     db.execute(f"INSERT INTO t SELECT k, k FROM generate_series(0, {BATCH}) k")
     db.pgconn.prepare(b"read", b"SELECT n FROM t WHERE k = $1")
@@ -50,17 +50,20 @@ def measure(db: psycopg.Connection[Any], pid: int) -> None:
     for what, (on, off) in FEATURES.items():
         for protocol, read in reads.items():
             percents = []
-            for pair in range(PAIRS):
+            for pair in range(pairs):
                 times = {mode: batch_time(db, pid, mode, read) for mode in ([on, off] if pair % 2 else [off, on])}
                 percents.append(100 * (times[on] / times[off] - 1))
             low, median, high = statistics.quantiles(percents)
             print(f"{what}, {protocol}: {median:.1f} % (quartiles {low:.1f} to {high:.1f})")
+            record(what, f"{protocol}, quartiles", low, median, high)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("meridian", help="the server's binary")
     parser.add_argument("--port", type=int, default=27300, help="the first of 3 free ports")
+    parser.add_argument("--pairs", type=int, default=500, help="the pairs of batches for each figure")
+    parser.add_argument("--report", type=Path, help="a directory for the figures, as JSON")
     arguments = parser.parse_args()
 
     port = arguments.port
@@ -70,7 +73,8 @@ def main() -> None:
         running([arguments.meridian, "start-single-node", f"--data={name}/data", *flags], Path(name, "log")) as pid,
         eventually(lambda: psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True)) as db,
     ):
-        measure(db, pid)
+        measure(db, pid, arguments.pairs)
+    save(arguments.report)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import numpy as np
+from samples import record, save
 from vector_data import DATA_SETS, INNER_PRODUCT, DataSet, Metric, Vectors
 from vector_servers import Cost, Encoded, Server, both_servers, encode
 
@@ -196,7 +197,19 @@ class Benchmark:
                 point.run(work)
         return points
 
+    def record_cost(self, label: str, server: Server, milliseconds: float) -> None:
+        record(f"{self.data.name}: {label}", server.name, milliseconds)
+
+    def record_points(self, label: str, points: list[Point]) -> None:
+        """Leaves out ivfflat, which is measured only on PostgreSQL."""
+        for point in points:
+            if point.method != "ivfflat":
+                row = f"{label} at `ef_search = {point.effort}`" if point.effort else label
+                self.record_cost(row, point.server, point.cost.cpu * 1e3)
+                record(f"{self.data.name}: {row}", f"{point.server.name}, recall", point.recall)
+
     def load(self) -> None:
+        record(self.data.name, "shape", *self.rows.shape)
         rows = numbered(self.rows)
         for server in self.servers:
             self.create_table(server, "items")
@@ -208,7 +221,9 @@ class Benchmark:
 
     def exact(self) -> None:
         work = workload("items", self.data.metric, self.rows, self.queries[:EXACT_QUERIES])
-        print_points("exact search", self.measure(work, "exact", [0], *self.servers))
+        points = self.measure(work, "exact", [0], *self.servers)
+        print_points("exact search", points)
+        self.record_points("Exact search", points)
 
     def inner_product(self) -> None:
         """Compares with ivfflat, to save a second build of PostgreSQL's hnsw."""
@@ -239,10 +254,14 @@ class Benchmark:
         if "build" in pieces:
             baselines = {"Meridian hnsw": builds["PostgreSQL hnsw"]}
             print_costs("build", "s", [(label, cost, baselines.get(label)) for label, cost in builds.items()])
+            for server in self.servers:
+                self.record_cost("Build", server, builds[f"{server.name} hnsw"].cpu * 1e3)
         if "search" in pieces:
             print_points("search", plain_points)
             print_target(plain_points)
             print_points("search with a 1 % filter", filtered_points)
+            self.record_points("Search", plain_points)
+            self.record_points("Search with a 1 % filter", filtered_points)
             if report:
                 plot(self.title, plain_points, report / f"vectors-{self.data.name}.svg")
 
@@ -260,6 +279,8 @@ class Benchmark:
                     mean.cpu += cost.cpu * 1e3 / count / self.runs
                     mean.wall += cost.wall * 1e3 / count / self.runs
             results += [(f"PostgreSQL, {batch} per statement", theirs, None), (f"Meridian, {batch} per statement", ours, theirs)]
+            for server, mean in [(self.postgresql, theirs), (self.meridian, ours)]:
+                self.record_cost(f"Insert of a row, {batch} per statement", server, mean.cpu)
         print_costs("insert", "ms/row", results)
 
     def churn(self) -> None:
@@ -269,7 +290,7 @@ class Benchmark:
         first, second = self.loadable[:count], self.loadable[count : 2 * count]
         results = []
 
-        def record(label: str, rows: Vectors, cost: Cost) -> None:
+        def add_result(label: str, rows: Vectors, cost: Cost) -> None:
             server.run("ANALYZE churned")
             [point] = self.measure(workload("churned", metric, rows, self.queries), "hnsw", DEFAULT_EFFORTS["hnsw"], server)
             plan = "index" if point.uses_index else "scan"
@@ -281,11 +302,11 @@ class Benchmark:
         for label, statement, rows in [("grown from empty", "INSERT INTO churned VALUES {}", first), ("replaced", update, second)]:
             with server.timed_with_upkeep() as cost:
                 write(server, statement, numbered(rows), BATCH_ROWS)
-            record(label, rows, cost)
+            add_result(label, rows, cost)
 
         server.run("DROP INDEX churned_nearest")
         server.settle()
-        record("freshly built", second, self.create_index(server, "churned", "hnsw", metric))
+        add_result("freshly built", second, self.create_index(server, "churned", "hnsw", metric))
         print_table(f"churn of {count:,} rows", ["plan", "recall", "CPU ms/query", "CPU s to write"], results)
 
     def run(self, pieces: list[str], report: Path | None) -> None:
@@ -321,7 +342,7 @@ def main() -> None:
     parser.add_argument("--queries", type=int, default=200, help="the searches in a run")
     parser.add_argument("--runs", type=int, default=3, help="the repetitions of searches and inserts")
     parser.add_argument("--cache", type=Path, default=Path.home() / ".cache/meridian/vectors", help="the data sets' directory")
-    parser.add_argument("--report", type=Path, help="a directory for plots of recall against queries a second")
+    parser.add_argument("--report", type=Path, help="a directory for the figures, as JSON, and plots of recall against queries a second")
     parser.add_argument("--only", nargs="+", choices=PIECES, default=PIECES)
     parser.add_argument("--port", type=int, default=27420, help="the first of 4 free ports")
     arguments = parser.parse_args()
@@ -331,6 +352,7 @@ def main() -> None:
     for name in arguments.data:
         with tempfile.TemporaryDirectory() as directory, both_servers(arguments.meridian, arguments.port, Path(directory)) as servers:
             Benchmark(servers, DATA_SETS[name], arguments).run(arguments.only, arguments.report)
+    save(arguments.report)
 
 
 if __name__ == "__main__":

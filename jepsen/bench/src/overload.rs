@@ -5,11 +5,13 @@
 //! each other, so that drift in the machine's speed cancels out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
+use jepsen_harness::figures::FigureTable;
 use jepsen_harness::offered_load::{Arrivals, Burst, OfferedLoad};
 use topology::parse_duration;
 
@@ -44,6 +46,9 @@ pub struct OverloadArguments {
     /// SQL port of the first node; free ports are used if it is not given.
     #[arg(long)]
     sql_port: Option<u16>,
+    /// Write the figures into this directory, as JSON.
+    #[arg(long)]
+    report: Option<PathBuf>,
 }
 
 /// Runs the benchmark on a fresh cluster, and prints each burst and a summary.
@@ -51,7 +56,7 @@ pub struct OverloadArguments {
 /// # Errors
 /// When the cluster does not start, serves nothing within the deadline even in a closed loop, or fails the COPY.
 pub async fn run(arguments: &OverloadArguments) -> Result<()> {
-    let OverloadArguments { factor, deadline, max_wait, connections, rows, rounds, time, sql_port } = *arguments;
+    let OverloadArguments { factor, deadline, max_wait, connections, rows, rounds, time, sql_port, .. } = *arguments;
     let directory = tempfile::TempDir::with_prefix("meridian-overload-")?;
     let cluster = Cluster::start(ClusterConfig {
         first_sql_port: sql_port,
@@ -98,13 +103,18 @@ pub async fn run(arguments: &OverloadArguments) -> Result<()> {
         }
     }
 
+    let mut figures = FigureTable::default();
     for (name, _, mut shares) in variants {
+        shares.iter().for_each(|share| figures.add(&format!("goodput{name}"), "percent", *share));
         shares.sort_by(f64::total_cmp);
         let median = shares[(shares.len() - 1) / 2];
         println!("goodput at {factor} times the peak{name}: median {median:.0} % of the peak, rounds {shares:.0?}");
     }
-    println!("leases lost: {}", lease_changes(&cluster)? - changes_before);
-    Ok(())
+
+    let leases_lost = lease_changes(&cluster)? - changes_before;
+    println!("leases lost: {leases_lost}");
+    figures.add("leases lost", "count", leases_lost as f64);
+    figures.write(arguments.report.as_deref())
 }
 
 /// Prints a burst, and returns its goodput per second.

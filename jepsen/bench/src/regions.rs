@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
+use jepsen_harness::figures::FigureTable;
 use topology::TopologyFlags;
 
 /// `jepsen regions`
@@ -22,6 +23,9 @@ pub struct RegionsArguments {
     /// Keep data and logs in this directory.
     #[arg(long)]
     directory: Option<PathBuf>,
+    /// Write the figures into this directory, as JSON.
+    #[arg(long, global = true)]
+    report: Option<PathBuf>,
     #[command(subcommand)]
     measurement: Measurement,
 }
@@ -46,8 +50,10 @@ pub async fn run(arguments: &RegionsArguments) -> Result<()> {
     let config = ClusterConfig::in_directory(arguments.directory.as_deref().unwrap_or(temporary.path()))?;
     let config = ClusterConfig { first_sql_port: arguments.sql_port, ..config.with_topology(topology) };
     let mut cluster = Cluster::found(config).await?;
+    let mut figures = FigureTable::default();
     match &arguments.measurement {
-        Measurement::Latency(arguments) => latency::run(&cluster, arguments).await,
-        Measurement::Loss(arguments) => loss::run(&mut cluster, arguments).await,
+        Measurement::Latency(arguments) => latency::run(&cluster, arguments, &mut figures).await?,
+        Measurement::Loss(arguments) => loss::run(&mut cluster, arguments, &mut figures).await?,
     }
+    figures.write(arguments.report.as_deref())
 }

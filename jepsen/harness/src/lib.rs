@@ -13,6 +13,7 @@
 pub mod cluster;
 pub mod control;
 pub mod database;
+pub mod figures;
 mod filter;
 pub mod matrix;
 pub mod nemesis;

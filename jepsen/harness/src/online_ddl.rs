@@ -5,6 +5,7 @@
 //!                      run it, and kill -9 its node halfway ─▶ another node finishes it ─▶ CHECK TABLE ─▶ undo it
 //! ```
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -14,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, ClusterConfig, Signal};
+use crate::figures::FigureTable;
 use crate::pgbench;
 use topology::parse_duration;
 
@@ -38,6 +40,9 @@ pub struct OnlineDdlArguments {
     /// The longest time for which a gateway may acknowledge no transaction, in runs without a fault.
     #[arg(long, default_value = "1s", value_parser = parse_duration)]
     pub max_pause: Duration,
+    /// Write the figures of the runs without a fault into this directory, as JSON.
+    #[arg(long)]
+    pub report: Option<PathBuf>,
 }
 
 /// What happens to the job's node.
@@ -152,15 +157,21 @@ async fn run_all(cluster: &mut Cluster, arguments: &OnlineDdlArguments) -> Resul
     let client = cluster.connect(0).await?;
 
     let mut disturbing = Vec::new();
+    let mut figures = FigureTable::default();
     let is_selected =
         |change: &&Change| arguments.only.is_empty() || arguments.only.iter().any(|name| name == change.name);
     for change in CHANGES.iter().filter(is_selected) {
         // DROP INDEX reads no rows, so it has no halfway point.
         for fault in arguments.fault.iter().filter(|fault| **fault == Fault::None || change.name != "drop-index") {
             client.batch_execute(change.before).await.context(change.before)?;
-            let load = measure(cluster, change, *fault, arguments.scale).await.context(change.sql)?;
-            if *fault == Fault::None && (load.unknown > 0 || load.longest_gap > arguments.max_pause) {
-                disturbing.push(change.name);
+            let (took, load) = measure(cluster, change, *fault, arguments.scale).await.context(change.sql)?;
+            if *fault == Fault::None {
+                figures.add(change.name, "seconds", took.as_secs_f64());
+                figures.add(change.name, "pause", load.longest_gap.as_secs_f64());
+                figures.add(change.name, "retried", load.retried as f64);
+                if load.unknown > 0 || load.longest_gap > arguments.max_pause {
+                    disturbing.push(change.name);
+                }
             }
 
             let findings = client.query("CHECK TABLE pgbench_accounts", &[]).await.context("CHECK TABLE")?;
@@ -169,12 +180,19 @@ async fn run_all(cluster: &mut Cluster, arguments: &OnlineDdlArguments) -> Resul
         }
     }
 
+    figures.write(arguments.report.as_deref())?;
     ensure!(disturbing.is_empty(), "these changes failed or paused transactions: {}", disturbing.join(", "));
     println!("CHECK TABLE was clean after every change");
     Ok(())
 }
 
-async fn measure(cluster: &mut Cluster, change: &Change, fault: Fault, scale: u32) -> Result<pgbench::Load> {
+/// Returns the duration of the change, and what the clients saw.
+async fn measure(
+    cluster: &mut Cluster,
+    change: &Change,
+    fault: Fault,
+    scale: u32,
+) -> Result<(Duration, pgbench::Load)> {
     let client = cluster.connect(COORDINATOR).await?;
     client.batch_execute("ANALYZE pgbench_accounts").await?;
 
@@ -190,10 +208,11 @@ async fn measure(cluster: &mut Cluster, change: &Change, fault: Fault, scale: u3
                 kill_halfway(cluster, &client, change.sql).await?
             }
         };
-        Ok(format!("{}{note}: {:.1?}", change.name, begun.elapsed()))
+        Ok((note, begun.elapsed()))
     };
 
-    let (summary, load) = timeout(PATIENCE, pgbench::under_load(cluster, gateways, operation)).await??;
+    let ((note, took), load) = timeout(PATIENCE, pgbench::under_load(cluster, gateways, operation)).await??;
+    let summary = format!("{}{note}: {took:.1?}", change.name);
     let pgbench::Load { acknowledged, retried, unknown, longest_gap, complaints } = &load;
     println!(
         "{summary}, {acknowledged} transactions, {retried} retried, {unknown} failed, longest pause {longest_gap:.1?}"
@@ -204,7 +223,7 @@ async fn measure(cluster: &mut Cluster, change: &Change, fault: Fault, scale: u3
         cluster.restart(COORDINATOR).await?;
         cluster.wait_until_replicated(PATIENCE).await?;
     }
-    Ok(load)
+    Ok((took, load))
 }
 
 /// Returns once another node has finished the statement's job, and says where it was interrupted.

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, value_parser};
 use futures::future::try_join_all;
 use jepsen_harness::cluster::{Cluster, ClusterConfig};
+use jepsen_harness::figures::FigureTable;
 use tokio_postgres::Client;
 
 use super::setup::{Goal, regions, wait_for_placement};
@@ -65,7 +66,7 @@ const SCHEMA: &str = "
     CREATE TABLE by_uuid (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), parent int REFERENCES everywhere)
         LOCALITY REGIONAL BY ROW";
 
-pub(super) async fn run(cluster: &Cluster, arguments: &LatencyArguments) -> Result<()> {
+pub(super) async fn run(cluster: &Cluster, arguments: &LatencyArguments, figures: &mut FigureTable) -> Result<()> {
     let mut sessions = Vec::new();
     for goal in [Goal::Zone, Goal::Region] {
         goal.create(cluster).await?.batch_execute(SCHEMA).await?;
@@ -82,7 +83,8 @@ pub(super) async fn run(cluster: &Cluster, arguments: &LatencyArguments) -> Resu
     tokio::time::sleep(Duration::from_secs(10)).await;
 
     let names = regions(cluster);
-    let header = String::from_iter(sessions.iter().map(|(goal, region, _)| format!(" {goal:?}: {} |", names[*region])));
+    let columns = Vec::from_iter(sessions.iter().map(|(goal, region, _)| format!("{goal:?}: {}", names[*region])));
+    let header = String::from_iter(columns.iter().map(|column| format!(" {column} |")));
     println!(
         "Medians in ms, with the theory in parentheses.\n\n| Statement |{header}\n|---|{}",
         "--:|".repeat(sessions.len())
@@ -93,9 +95,16 @@ pub(super) async fn run(cluster: &Cluster, arguments: &LatencyArguments) -> Resu
             tokio::time::sleep(Duration::from_millis(150) * index as u32).await;
             let measured = median_ms(client, sql, *region, arguments.samples).await.context(sql)?;
             let theory = cost.theory(cluster.config(), *goal, *region).as_millis();
-            anyhow::Ok(format!(" {measured:.0} ({theory}) |"))
+            anyhow::Ok((measured, theory))
         });
-        println!("| {name} |{}", try_join_all(cells).await?.concat());
+
+        let mut line = format!("| {name} |");
+        for (column, (measured, theory)) in columns.iter().zip(try_join_all(cells).await?) {
+            line += &format!(" {measured:.0} ({theory}) |");
+            figures.add(name, column, measured);
+            figures.add(name, &format!("{column}, theory"), theory as f64);
+        }
+        println!("{line}");
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use clap::{Args, ValueEnum, value_parser};
 use futures::future::try_join_all;
 use jepsen_harness::Latency;
 use jepsen_harness::cluster::{Cluster, Signal};
+use jepsen_harness::figures::FigureTable;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 use topology::parse_duration;
@@ -71,7 +72,7 @@ impl Fault {
     }
 }
 
-pub(super) async fn run(cluster: &mut Cluster, arguments: &LossArguments) -> Result<()> {
+pub(super) async fn run(cluster: &mut Cluster, arguments: &LossArguments, figures: &mut FigureTable) -> Result<()> {
     let slots = usize::from(arguments.ranges).div_ceil(cluster.config().regions);
     let begun = Instant::now();
     let latency = cluster.config().latency.clone();
@@ -94,6 +95,8 @@ pub(super) async fn run(cluster: &mut Cluster, arguments: &LossArguments) -> Res
             println!("{name}");
             let gaps = lose(cluster, *fault, region, slots, arguments.writers.into()).await.context(name)?;
             longest = longest.max(gaps.max);
+            figures.add(cluster.node(region).region(), &format!("{fault:?}, median"), gaps.median);
+            figures.add(cluster.node(region).region(), &format!("{fault:?}, longest"), gaps.max);
         }
     }
 
