@@ -44,6 +44,12 @@ pub struct BenchArguments {
     /// The size of the table that is backed up, in mebibytes of CSV.
     #[arg(long, default_value_t = 1024)]
     pub(crate) backup_mib: usize,
+    /// pgbench's scale factor for the large store: it has 100,000 rows for each.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) large_scale: u64,
+    /// The nodes' `--memory-mib`, instead of their default.
+    #[arg(long)]
+    pub(crate) memory_mib: Option<u64>,
     /// Write the figures of loads and queries into this directory, as JSON and as plots: SVG, and PNG where `rsvg-convert` is installed.
     #[arg(long)]
     pub report: Option<PathBuf>,
@@ -119,6 +125,8 @@ pub(crate) enum Piece {
     Queue,
     /// BACKUP and RESTORE beside pg_dump and pg_restore, and the size of an incremental backup.
     Backup,
+    /// Loading, reading, indexing and deleting from a large table, without pauses. It runs only if it is named.
+    Large,
     /// Recall, searches, builds and inserts of vector indexes, beside pgvector. It runs only if it is named.
     Vectors,
 }

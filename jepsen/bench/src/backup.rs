@@ -24,6 +24,7 @@ const COLUMNS: &str = "id bigint PRIMARY KEY, orderkey bigint, partkey int, supp
     linestatus char(1), shipdate date, commitdate date, receiptdate date, instructions text, shipmode text, comment text";
 
 const COLLECTION: &str = "'nodelocal://1/bench'";
+const SIZE: &str = "size of the full backup, MB";
 const MEMORY_SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn measure(subjects: &[&Subject], mebibytes: usize, report: &mut Report) -> Result<()> {
@@ -65,6 +66,7 @@ async fn back_up_and_restore(subject: &Subject, cluster: &Cluster, report: &mut 
         let peak = peak_memory(cluster, &client, &statement).await?;
         report.add_time(what, subject.system(), begun);
         println!("    highest resident memory of a node: {} MiB", peak >> 20);
+        report.add_single(format!("{what}, peak MiB of a node"), subject.system(), (peak >> 20) as f64);
         anyhow::Ok(())
     };
 
@@ -79,7 +81,11 @@ async fn back_up_and_restore(subject: &Subject, cluster: &Cluster, report: &mut 
     println!("    the full backup has {full} bytes; updating 1 % of the rows adds {percent:.2} %");
 
     timed("restore", format!("RESTORE DATABASE original FROM LATEST IN {COLLECTION} WITH new_db_name = 'restored'"))
-        .await
+        .await?;
+
+    report.add_single(SIZE.to_owned(), subject.system(), full as f64 / 1e6);
+    report.add_single("size of the incremental backup, % of the full one".to_owned(), subject.system(), percent);
+    Ok(())
 }
 
 async fn dump_and_restore(subject: &Subject, report: &mut Report) -> Result<()> {
@@ -100,7 +106,10 @@ async fn dump_and_restore(subject: &Subject, report: &mut Report) -> Result<()> 
         ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
         report.add_time(what, subject.system(), begun);
     }
-    println!("    the dump has {} bytes", directory_bytes(directory.path())?);
+
+    let bytes = directory_bytes(directory.path())?;
+    println!("    the dump has {bytes} bytes");
+    report.add_single(SIZE.to_owned(), subject.system(), bytes as f64 / 1e6);
     Ok(())
 }
 

@@ -20,6 +20,7 @@ mod closed_loop;
 mod counters;
 mod definitions;
 mod everyday;
+mod large;
 mod load;
 pub mod overload;
 mod pgbench;
@@ -67,23 +68,21 @@ pub async fn run(arguments: &BenchArguments) -> Result<()> {
     if arguments.includes(Piece::Demo) {
         start::demo(directory.path()).await?;
     }
+    let mut report = Report::default();
     if arguments.includes(Piece::SchemaLoad) {
         // It has servers of its own, because it starts from an empty catalog and leaves a large one.
         let directory = tempfile::TempDir::with_prefix("meridian-bench-")?;
         let subjects = Subject::start_all(arguments, directory.path()).await?;
-        schema_load::compare(&without(&subjects, System::PostgresAlone), arguments.runs).await?;
+        schema_load::compare(&without(&subjects, System::PostgresAlone), arguments.runs, &mut report).await?;
     }
-    if !arguments.only.is_empty()
-        && arguments.only.iter().all(|piece| matches!(piece, Piece::Demo | Piece::SchemaLoad | Piece::Vectors))
+    if arguments.only.is_empty()
+        || arguments.only.iter().any(|piece| !matches!(piece, Piece::Demo | Piece::SchemaLoad | Piece::Vectors))
     {
-        return Ok(());
+        let subjects = Subject::start_all(arguments, directory.path()).await?;
+        subjects.iter().for_each(|subject| subject.print_resident("at the start"));
+        measure(&subjects, arguments, &mut report).await?;
+        subjects.iter().for_each(|subject| subject.print_resident("at the end"));
     }
-
-    let subjects = Subject::start_all(arguments, directory.path()).await?;
-    let mut report = Report::default();
-    subjects.iter().for_each(|subject| subject.print_resident("at the start"));
-    measure(&subjects, arguments, &mut report).await?;
-    subjects.iter().for_each(|subject| subject.print_resident("at the end"));
 
     println!("{report}");
     arguments.report.iter().try_for_each(|directory| report.write(directory, &conditions))?;
@@ -113,6 +112,9 @@ async fn measure(subjects: &[Subject], arguments: &BenchArguments, report: &mut 
     }
     if arguments.includes(Piece::Pgbench) {
         pgbench::measure(replicated, arguments, report).await?;
+    }
+    if arguments.only.contains(&Piece::Large) {
+        large::measure(replicated, arguments.large_scale, report).await?;
     }
     if arguments.includes(Piece::Everyday) || arguments.includes(Piece::Applications) {
         everyday::measure(replicated, arguments, report).await?;

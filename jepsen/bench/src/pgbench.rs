@@ -17,7 +17,7 @@ const SCRIPTS: [&str; 3] = ["select-only", "simple-update", "tpcb-like"];
 const PROCESSES: usize = 3;
 const CLIENTS_PER_PROCESS: usize = 5;
 
-fn command(port: u16) -> Command {
+pub(super) fn command(port: u16) -> Command {
     let mut command = Command::new("pgbench");
     command.args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string()]).kill_on_drop(true);
     command

@@ -21,19 +21,16 @@ use super::subject::Subject;
 const MODULE: &str = include_str!("schema_load.sql");
 const MODULES: usize = 20;
 
-/// Prints each run and the medians.
-pub(super) async fn compare(subjects: &[&Subject], runs: u16) -> Result<()> {
+/// Prints each run, and adds it to the report.
+pub(super) async fn compare(subjects: &[&Subject], runs: u16, report: &mut Report) -> Result<()> {
     println!("Schema load into an empty database");
-    let mut report = Report::default();
-    load_in_turns("schema load, s", subjects, runs, &mut report).await?;
+    load_in_turns("schema load, s", subjects, runs, report).await?;
 
     for subject in subjects {
         create_many_tables(&connect(subject.port()).await?).await?;
     }
     println!("Schema load beside {MANY_TABLES} tables");
-    load_in_turns(&format!("schema load beside {MANY_TABLES} tables, s"), subjects, runs, &mut report).await?;
-    println!("{report}");
-    Ok(())
+    load_in_turns(&format!("schema load beside {MANY_TABLES} tables, s"), subjects, runs, report).await
 }
 
 async fn load_in_turns(name: &str, subjects: &[&Subject], runs: u16, report: &mut Report) -> Result<()> {

@@ -30,7 +30,8 @@ impl Subject {
         let baseline = arguments.baseline.clone().map(|binary| (System::BASELINE, binary));
         for (systems, binary) in [(System::MERIDIAN, find_binary()?)].into_iter().chain(baseline) {
             let config = ClusterConfig::in_directory(directory.join(format!("meridian{}", subjects.len())))?;
-            let cluster = Cluster::start(ClusterConfig { binary, fault_hooks: false, ..config }).await?;
+            let arguments = Vec::from_iter(arguments.memory_mib.map(|mib| format!("--memory-mib={mib}")));
+            let cluster = Cluster::start(ClusterConfig { binary, fault_hooks: false, arguments, ..config }).await?;
             let subject = Subject::Meridian(systems, Box::new(cluster));
 
             // Otherwise one workload would split ranges and move leases under the next.
