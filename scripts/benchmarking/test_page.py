@@ -1,0 +1,67 @@
+"""Tests of the rendering, on made-up figures: `python3 -B -m unittest discover -s scripts`."""
+
+import unittest
+
+from . import page, tables
+from .main import PAGES
+from .sections import SECTIONS
+
+
+def saved(figures: tables.Figures, sha256: str = "a" * 64) -> page.Saved:
+    origin = page.Origin(tarball="m.tar.gz", sha256=sha256, version="meridian 1", commit="c", machine="2 cores")
+    return page.Saved(origin=origin, runs=[page.Run(command="jepsen bench --runs 3", figures=figures)])
+
+
+def both(ours: list[float], theirs: list[float]) -> dict[str, list[float]]:
+    return {tables.LEASEHOLDER: ours, tables.STANDBYS: theirs}
+
+
+TIMES = {"quick, 9 rows, ms": both([1, 1, 1], [4, 4, 4]), "slow, 9 rows, ms": both([10, 80, 9], [10, 10, 1])}
+RATES = {"interval 1": both([50], [100]), "interval 2": both([50], [100])}
+
+
+class Rendering(unittest.TestCase):
+    def test_ratios_pair_the_samples_of_each_round(self) -> None:
+        texts, _ = page.render({"everyday": saved(TIMES)})
+        self.assertIn("| `slow` | 10.0 | 10.0 | 8.00 (1.00–9.00) |", texts["everyday"])
+
+    def test_the_summary_ranks_times_and_rates_in_one_direction(self) -> None:
+        texts, _ = page.render({"everyday": saved(TIMES), "queue": saved(RATES), "large": saved({"step, s": both([1], [2])})})
+        cells = [line.split(" | ")[1:] for line in texts["summary"].splitlines() if line.startswith("| [")]
+        self.assertEqual(cells, [["8.00", "**slower** |"], ["2.00", "**slower** |"], ["1.41", "**slower** |"], ["0.50", "faster |"]])
+
+    def test_the_readme_always_has_the_worst_comparison(self) -> None:
+        texts, _ = page.render({"everyday": saved(TIMES), "large": saved({"bad, s": both([99], [1]), "good, s": both([1], [2])})})
+        self.assertIn("Large store: bad", texts["headline"])
+        self.assertNotIn("Large store: good", texts["headline"])
+
+    def test_different_binaries_are_reported_on_both_pages(self) -> None:
+        texts, problems = page.render({"everyday": saved(TIMES), "queue": saved(RATES, "b" * 64)})
+        problem = "The sections come from different binaries: aaaaaaaaaaaa (everyday); bbbbbbbbbbbb (queue)."
+        for found in [problems, texts["summary"], texts["headline"]]:
+            self.assertIn(problem, found)
+
+    def test_incomplete_figures_spare_the_other_sections(self) -> None:
+        texts, problems = page.render({"everyday": saved(TIMES), "queue": saved({"interval 1": {tables.LEASEHOLDER: [1]}})})
+        self.assertEqual(set(texts), {"everyday", "summary", "headline"})
+        self.assertIn("`queue` are incomplete", problems[0])
+
+    def test_only_the_blocks_of_measured_sections_change(self) -> None:
+        kept = "prose\n<!-- generated: queue -->\nold\n<!-- end -->\n"
+        texts, _ = page.render({"everyday": saved(TIMES)})
+        filled = page.fill(f"{kept}<!-- generated: everyday -->\nstale\n<!-- end -->\n{kept}", texts)
+
+        self.assertTrue(filled.startswith(kept) and filled.endswith(kept))
+        self.assertIn("jepsen bench --runs 3", filled)
+        self.assertNotIn("stale", filled)
+        self.assertEqual(page.fill(filled, texts), filled)
+
+    def test_every_section_has_a_block_under_its_heading(self) -> None:
+        manual, readme = (path.read_text() for path in PAGES)
+        self.assertEqual([block[2] for block in page.BLOCK.finditer(readme)], ["headline"])
+
+        anchors = {}
+        for block in page.BLOCK.finditer(manual):
+            heading = [line for line in manual[: block.start()].splitlines() if line.startswith("#")][-1]
+            anchors[block[2]] = heading.strip("# ").lower().replace(" ", "-")
+        self.assertEqual(anchors, {"summary": "benchmarks"} | {name: section.anchor for name, section in SECTIONS.items()})
