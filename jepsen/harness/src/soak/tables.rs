@@ -21,8 +21,8 @@ pub(super) fn fingerprint(table: &str, columns: &str, condition: &str) -> String
     format!("SELECT '{table}', count(*), sum({hash}) FROM {table} t WHERE {condition}")
 }
 
-/// The fingerprints of all tables, at an `AS OF SYSTEM TIME` clause or at present. They leave out the rows that row TTL
-/// may delete in a restored copy.
+/// The fingerprints of all tables, at an `AS OF SYSTEM TIME` clause, or at present if nothing writes. They leave out the
+/// rows that row TTL may delete in a restored copy.
 pub(super) async fn fingerprints(database: &ProcessDatabase, as_of: &str) -> Result<Rows> {
     let begin = format!("BEGIN {as_of}");
     let mut tables = texts(run_all_anywhere(database, &[&begin, STORED_TABLES]).await?.swap_remove(1));
@@ -30,9 +30,13 @@ pub(super) async fn fingerprints(database: &ProcessDatabase, as_of: &str) -> Res
 
     let lasting =
         |table: &str| EXPIRING.iter().find(|(name, _)| *name == table).map_or("true", |(_, lasting)| *lasting);
-    let queries = Vec::from_iter(tables.iter().map(|table| fingerprint(table, "t.*", lasting(table))));
-    let statements = Vec::from_iter([&begin].into_iter().chain(&queries).map(String::as_str));
-    Ok(run_all_anywhere(database, &statements).await?.concat())
+    let mut rows = Rows::new();
+    // A transaction for each table, so that a fault does not make all of them start again.
+    for table in &tables {
+        let query = fingerprint(table, "t.*", lasting(table));
+        rows.extend(run_all_anywhere(database, &[&begin, &query]).await?.swap_remove(1));
+    }
+    Ok(rows)
 }
 
 /// Fails with the first table that differs. Returns the number of rows.
