@@ -50,7 +50,9 @@ def unpack(tarball: Path, binary: Path) -> Origin:
     commit = output_of("git", "rev-parse", "--short=10", "HEAD")
     if output_of("git", "status", "--porcelain", "--", "jepsen", "scripts", ":!jepsen/bench-report"):
         commit += "-dirty"
-    return Origin(tarball=tarball.name, sha256=sha256(binary), version=version.splitlines()[0], commit=commit, machine=machine())
+    # The build's name includes the commit that it was made from.
+    build = dict(line.split(": ", 1) for line in version.splitlines()[1:])["build"]
+    return Origin(tarball=tarball.name, sha256=sha256(binary), version=build, commit=commit, machine=machine())
 
 
 def sha256(path: Path) -> str:
