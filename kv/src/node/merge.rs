@@ -46,7 +46,8 @@ impl Shared {
         self.registry.cluster().get().heat(requests, busy_ms) < COLD_PART
     }
 
-    /// The left neighbour, if a merge is due and that one is cold as well. The next look is due after as long again.
+    /// The left neighbour, if a merge is due, that one is cold as well, and its replicas agree on its descriptor. The next
+    /// look is due after as long again.
     pub(super) async fn cold_neighbour(&self, replica: &Replica) -> Option<Neighbour> {
         if !self.is_merge_due(replica) {
             return None;
@@ -59,7 +60,11 @@ impl Shared {
         let asked = entry.replicas.iter().map(|copy| self.measure_at(copy.node_id, entry.range_id));
         let answers: Vec<_> = futures::future::join_all(asked).await.into_iter().collect::<Option<_>>()?;
         let is_cold = answers.iter().all(|left| self.is_cold(left.requests, left.busy_ms));
-        let left = answers.into_iter().max_by_key(|left| left.descriptor.as_ref().map(|left| left.generation))?;
+        // The frozen range would serve nothing while it waits for a replica that lags, and then give up.
+        if answers.windows(2).any(|pair| pair[0].descriptor != pair[1].descriptor) {
+            return None;
+        }
+        let left = answers.into_iter().next_back()?;
         // The higher threshold will hold for both: one from a zone that kept less must not cut the other's past short.
         let ttl = self.zones.get()?.at(&own.start).gc_ttl;
         let merged = RangeDescriptor { start: entry.start.clone(), ..own.clone() };
