@@ -73,6 +73,8 @@ pub struct CatalogManager {
     requests: Mutex<lock_reports::Requests>,
     /// The lease as last written; also makes renewals take turns.
     written: tokio::sync::Mutex<Lease>,
+    /// Notified when the lease has been extended.
+    renewed: Notify,
     /// What the last attempt to read the catalog or to renew the lease met, unless it went well.
     obstacle: Mutex<Option<String>>,
     /// Has it look for a newer catalog before its time.
@@ -105,6 +107,7 @@ impl CatalogManager {
             pins: Mutex::default(),
             requests: Mutex::default(),
             written: tokio::sync::Mutex::default(),
+            renewed: Notify::new(),
             obstacle: Mutex::default(),
             wake: Arc::default(),
             is_awaited: AtomicBool::new(false),
@@ -213,12 +216,11 @@ impl CatalogManager {
     /// # Errors
     /// 58000 when it could not be renewed in time.
     pub async fn ensure_lease(&self) -> Result<(), SqlError> {
-        let margin_ns = self.settings.catalog_lease_ms * 1_000_000 / 5;
-        if self.database.now()?.wall_ns + margin_ns < self.pins.lock().expiration.get().wall_ns {
+        if self.is_lease_good()? {
             return Ok(());
         }
         let bound = Duration::from_millis(self.settings.ddl_wait_ms);
-        match tokio::time::timeout(bound, select(Box::pin(self.until_cut_off()), Box::pin(self.look(false)))).await {
+        match tokio::time::timeout(bound, select(Box::pin(self.until_cut_off()), Box::pin(self.renewal()))).await {
             Ok(Either::Left((cut_off, _))) => Err(cut_off.error()),
             Ok(Either::Right((renewed, _))) => renewed,
             Err(_) => {
@@ -229,6 +231,18 @@ impl CatalogManager {
                     .detail(obstacle))
             }
         }
+    }
+
+    fn is_lease_good(&self) -> Result<bool, SqlError> {
+        let margin_ns = self.settings.catalog_lease_ms * 1_000_000 / 5;
+        Ok(self.database.now()?.wall_ns + margin_ns < self.pins.lock().expiration.get().wall_ns)
+    }
+
+    /// Renews the lease, or returns as soon as another task has. Attempts take turns, and each takes a round trip, so
+    /// hundreds of statements must not wait for their own.
+    async fn renewal(&self) -> Result<(), SqlError> {
+        let by_another = clock::wait_for(&self.renewed, || self.is_lease_good().ok()?.then_some(Ok(())));
+        select(Box::pin(by_another), Box::pin(self.look(false))).await.factor_first().0
     }
 
     /// A new OID.
@@ -313,6 +327,7 @@ impl CatalogManager {
             self.pins.lock().expiration = Expiration::at(wanted.expiration_ns);
         }
         *written = wanted;
+        self.renewed.notify_waiters();
         Ok(())
     }
 

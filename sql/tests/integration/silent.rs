@@ -6,9 +6,10 @@ mod temporary;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{in_runtime, nodes_behind, run, session};
+use crate::support::{Distant, counting_trips, in_runtime, nodes_behind, run, session};
 use async_methods::async_methods;
 use clock::Tasks;
+use futures::future::{join_all, try_join_all};
 use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
 use sql::{Session, SqlError, SqlNode, SqlSettings};
 use tokio::sync::watch;
@@ -267,5 +268,29 @@ fn a_prepare_that_fails_at_its_end_leaves_its_name_free() {
         assert_eq!(run(&mut stalled, "PREPARE p AS SELECT 1").await.expect_err("t has changed").code, "40001");
         run(&mut stalled, "ROLLBACK").await.expect("it ends");
         run(&mut stalled, "PREPARE p AS SELECT 1").await.expect("the name is free");
+    });
+}
+
+#[test]
+fn statements_that_wait_for_the_catalog_lease_share_one_renewal() {
+    in_runtime(async {
+        tokio::time::pause();
+        let (silence, silent) = watch::channel(false);
+        let (settings, tasks) = (SqlSettings::default(), Tasks::deterministic(tokio::runtime::Handle::current()));
+        let lease = Duration::from_millis(settings.catalog_lease_ms);
+        let between = |_, range| -> Arc<dyn Sender> {
+            Arc::new(Silence { range: Arc::new(Distant(range)), silent: silent.clone() })
+        };
+        let node = nodes_behind(1, 42, settings, tasks.clone(), tasks, between).await.remove(0);
+        let mut sessions = join_all((0..100).map(|_| session(&node))).await;
+
+        silence.send_replace(true);
+        tokio::time::sleep(lease * 2).await;
+        silence.send_replace(false);
+
+        let statements = try_join_all(sessions.iter_mut().map(|session| run(session, "SELECT 1")));
+        let (answers, trips) = counting_trips(statements).await;
+        answers.expect("the lease is renewed");
+        assert!((1..10).contains(&trips), "{trips} round trips");
     });
 }

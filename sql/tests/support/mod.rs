@@ -146,7 +146,7 @@ pub async fn remote_node(seed: u64) -> SqlNode {
 pub const ROUND_TRIP: Duration = Duration::from_millis(60);
 
 /// A range in another region.
-struct Distant(Arc<dyn Sender>);
+pub struct Distant(pub Arc<dyn Sender>);
 
 #[async_methods]
 impl Sender for Distant {
