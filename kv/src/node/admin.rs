@@ -295,7 +295,7 @@ impl Shared {
 
     /// What a range's leaseholder, or else any of its replicas, says of its size; and its leader, which need not be the leaseholder,
     /// of the voters that answer.
-    async fn measure_range(&self, descriptor: RangeDescriptor) -> RangeInfo {
+    pub(super) async fn measure_range(&self, descriptor: RangeDescriptor) -> RangeInfo {
         let believed = self.router.believed_leaseholder(&descriptor.start).map(|(node, _)| node);
         let mut nodes: Vec<u64> = descriptor.replicas.iter().map(|replica| replica.node_id).collect();
         nodes.sort_by_key(|node| (believed != Some(*node), !self.registry.is_live(*node), *node));
@@ -358,7 +358,7 @@ impl Shared {
 }
 
 /// Whether ranges lie next to each other over the whole span.
-fn covers(ranges: &[RangeInfo], span: &Span) -> bool {
+pub(super) fn covers(ranges: &[RangeInfo], span: &Span) -> bool {
     let (_, end) = keys::bounds(span);
     let whole = ranges.last().is_some_and(|last| last.descriptor.end.is_empty() || last.descriptor.end >= end);
     whole && ranges.windows(2).all(|pair| pair[0].descriptor.end == pair[1].descriptor.start)

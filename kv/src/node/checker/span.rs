@@ -9,6 +9,7 @@ use crate::consistency::CheckStatus;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::message::{CheckRange, NodeAnswerKind, NodeRequestKind, RangeChecked};
+use crate::node::admin::covers;
 use crate::node::{RangeInfo, Shared};
 
 /// How long a range that had no leader is left to elect one.
@@ -21,29 +22,37 @@ impl Shared {
     /// Compares the replicas of every range that overlaps a span, one range after the other.
     ///
     /// A leader checks the keys that its range has at that moment. If the range has changed since it was listed, the
-    /// ranges that now hold its keys are checked in its place.
+    /// ranges that now hold its keys are checked in its place. Results can therefore overlap.
     pub(in crate::node) async fn check_span(&self, span: Span) -> Result<Vec<CheckInfo>, KvError> {
         let mut pending = VecDeque::from_iter(self.measured_ranges(span.clone()).await?.into_iter().map(|r| (r, 0)));
         let mut checked: Vec<CheckInfo> = Vec::new();
 
         while let Some((range, repeats)) = pending.pop_front() {
-            let mut result = self.check_listed(range).await;
-            let successors = match result.status {
-                CheckStatus::Inconsistent => Vec::new(),
-                _ => self.successors(&result, &span).await,
-            };
-            if successors.is_empty() {
+            let result = self.check_listed(range).await;
+            let part = part_of(&span, &result.descriptor);
+            if !self.is_outdated(&result, &part).await {
                 checked.push(result);
-            } else if repeats == REPEATS_MAX {
-                (result.status, result.detail) = (CheckStatus::Indeterminate, "the range keeps changing".to_owned());
-                checked.push(result);
-            } else {
-                let is_replaced = |old: &RangeDescriptor| successors.iter().any(|new| includes(&new.descriptor, old));
-                checked.retain(|old| old.status == CheckStatus::Inconsistent || !is_replaced(&old.descriptor));
-                pending.retain(|(old, _)| !is_replaced(&old.descriptor));
-                successors.into_iter().rev().for_each(|range| pending.push_front((range, repeats + 1)));
+                continue;
             }
+
+            let mut successors = self.measured_ranges(part.clone()).await.unwrap_or_default();
+            let is_lost = repeats == REPEATS_MAX || !covers(&successors, &part);
+            if result.status == CheckStatus::Inconsistent {
+                successors.retain(|new| new.descriptor.range_id != result.descriptor.range_id);
+                checked.push(result.clone());
+            }
+            if is_lost {
+                let detail = "the range has changed, and not all of its keys were checked".to_owned();
+                checked.push(CheckInfo { status: CheckStatus::Indeterminate, detail, ..result });
+                continue;
+            }
+
+            let is_replaced = |old: &RangeDescriptor| successors.iter().any(|new| includes(&new.descriptor, old));
+            checked.retain(|old| old.status == CheckStatus::Inconsistent || !is_replaced(&old.descriptor));
+            pending.retain(|(old, _)| !is_replaced(&old.descriptor));
+            successors.into_iter().rev().for_each(|range| pending.push_front((range, repeats + 1)));
         }
+        checked.sort_by(|one, other| one.descriptor.start.cmp(&other.descriptor.start));
         Ok(checked)
     }
 
@@ -56,21 +65,16 @@ impl Shared {
         CheckInfo { descriptor: range.descriptor, status, detail }
     }
 
-    /// The ranges that now hold the checked range's part of `span`, if a change makes its result unreliable. A move
-    /// only matters if the check did not succeed. Without the directory, the result stands.
-    async fn successors(&self, result: &CheckInfo, span: &Span) -> Vec<RangeInfo> {
-        let (old, (start, end)) = (&result.descriptor, keys::bounds(span));
-        let part = Span {
-            start: start.max(old.start.clone()),
-            end: if old.end.is_empty() { end } else { end.min(old.end.clone()) },
-        };
-        let matters = |new: &RangeDescriptor| {
-            new.generation > old.generation && (result.status != CheckStatus::Consistent || new.end != old.end)
-        };
-        match self.descriptors(&part).await {
-            Ok(listed) if listed.iter().any(matters) => self.measured_ranges(part).await.unwrap_or_default(),
-            _ => Vec::new(),
+    /// Whether the range has changed in a way that matters to its result. Its replicas know of a split before the
+    /// directory does, but only the directory knows of a range that has merged or moved away.
+    async fn is_outdated(&self, result: &CheckInfo, part: &Span) -> bool {
+        let old = &result.descriptor;
+        if self.measure_range(old.clone()).await.descriptor.end != old.end {
+            return true;
         }
+        let is_newer = |new: &RangeDescriptor| new.generation > old.generation;
+        result.status == CheckStatus::Indeterminate
+            && self.descriptors(part).await.is_ok_and(|listed| listed.iter().any(is_newer))
     }
 
     /// Has the range's leader check it. One that was being elected meanwhile is asked in a second pass.
@@ -122,6 +126,15 @@ impl Shared {
             }
         }
         Err(words)
+    }
+}
+
+/// The keys of `span` that a range holds.
+fn part_of(span: &Span, range: &RangeDescriptor) -> Span {
+    let (start, end) = keys::bounds(span);
+    Span {
+        start: start.max(range.start.clone()),
+        end: if range.end.is_empty() { end } else { end.min(range.end.clone()) },
     }
 }
 

@@ -254,3 +254,18 @@ fn both_halves_of_a_range_that_splits_after_it_was_listed_are_checked() {
         assert_eq!((&last.descriptor.start, last.status), (&row("k50"), CheckStatus::Inconsistent), "{checked:?}");
     });
 }
+
+#[test]
+fn an_inconsistent_left_half_does_not_hide_the_right_one() {
+    simulate(472, async {
+        let cluster = with_slow_checks(472).await;
+        cluster.change_beneath(3, flip("k45"));
+        let split = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            cluster.node(1).admin().split_at(row("k50")).await.expect("split");
+        };
+        let (checked, ()) = tokio::join!(check(&cluster, 2), split);
+        let [.., left, right] = &checked[..] else { panic!("{checked:?}") };
+        assert_eq!((left.status, &right.descriptor.start), (CheckStatus::Inconsistent, &row("k50")), "{checked:?}");
+    });
+}
