@@ -18,6 +18,7 @@ use super::conformance::Conformance;
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
 use super::range_info::RangeInfo;
+use super::range_info::covers;
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
 use crate::api::{
     KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange,
@@ -355,13 +356,6 @@ impl Shared {
             _ => None,
         }
     }
-}
-
-/// Whether ranges lie next to each other over the whole span.
-pub(super) fn covers(ranges: &[RangeInfo], span: &Span) -> bool {
-    let (_, end) = keys::bounds(span);
-    let whole = ranges.last().is_some_and(|last| last.descriptor.end.is_empty() || last.descriptor.end >= end);
-    whole && ranges.windows(2).all(|pair| pair[0].descriptor.end == pair[1].descriptor.start)
 }
 
 impl Shared {

@@ -1,6 +1,8 @@
 //! The description of a range in administrative reports.
 
+use crate::api::Span;
 use crate::descriptor::RangeDescriptor;
+use crate::keys;
 
 /// One range as the directory and its leaseholder describe it.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,4 +23,11 @@ pub struct RangeInfo {
     pub keys: Option<u64>,
     /// Requests a second that the leaseholder serves; `None` when it did not answer.
     pub requests: Option<f64>,
+}
+
+/// Whether ranges lie next to each other over the whole span.
+pub(super) fn covers(ranges: &[RangeInfo], span: &Span) -> bool {
+    let (_, end) = keys::bounds(span);
+    let whole = ranges.last().is_some_and(|last| last.descriptor.end.is_empty() || last.descriptor.end >= end);
+    whole && ranges.windows(2).all(|pair| pair[0].descriptor.end == pair[1].descriptor.start)
 }
