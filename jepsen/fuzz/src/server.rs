@@ -75,6 +75,10 @@ impl Server {
             let extension: &str = row.get(0);
             client.batch_execute(&format!("CREATE EXTENSION IF NOT EXISTS \"{extension}\" CASCADE")).await?;
         }
+        // The functions of pg_cron are in a schema of its own.
+        client
+            .batch_execute("GRANT USAGE ON SCHEMA cron TO app; ALTER ROLE app SET search_path = public, cron")
+            .await?;
         client.batch_execute("SET ROLE app").await?;
         for statement in setup {
             client.batch_execute(statement).await.with_context(|| statement.clone())?;
