@@ -200,6 +200,12 @@ impl SqlError {
         self.raised_as.as_deref().unwrap_or(self.code)
     }
 
+    /// Whether a statement may go on after this error. It may not if it must be retried, or if its transaction, its
+    /// connection or the server has failed.
+    pub fn is_recoverable(&self) -> bool {
+        self.retry == RetryScope::None && !matches!(&self.code[..2], "08" | "40" | "57" | "58" | "XX")
+    }
+
     /// 42501.
     pub fn denied(message: impl Into<String>) -> Self {
         SqlError::new(code::INSUFFICIENT_PRIVILEGE, message)

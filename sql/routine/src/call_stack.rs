@@ -125,6 +125,11 @@ impl<P> CallStack<P> {
         self.depth > 0
     }
 
+    /// The number of statements in routines that may have written.
+    pub fn writes(&self) -> u64 {
+        self.writes
+    }
+
     /// Records the variables in scope of a statement. A utility statement needs them again to plan its query.
     pub fn set_variables(&mut self, statement: &Statement, variables: &Variables) {
         self.variables = Some((statement.text.clone(), Arc::new(variables.clone())));

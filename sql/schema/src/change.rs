@@ -8,6 +8,7 @@
 //! Invariant: between `begin` and `finish`, DDL code writes no rows or index entries.
 
 mod blocking;
+mod constant_calls;
 mod expressions;
 pub(crate) mod job;
 pub(crate) mod plan;
@@ -93,6 +94,7 @@ impl Change {
     pub async fn finish(self, ddl: &mut Ddl<'_>, statement: &Statement, mapping: RowMapping) -> Result<(), SqlError> {
         let plan = plan(ddl, &self.source, mapping).await?;
         ddl.planned_tables.remove(&self.source.id);
+        Box::pin(constant_calls::try_without_rows(ddl, &plan)).await?;
         let Some(savepoint) = &self.savepoint else { return Box::pin(blocking::run(ddl, &[plan])).await };
 
         let dependencies = Dependencies::of(&plan, functions(&ddl.context()), &self.before).unwrap_or_else(|_| {

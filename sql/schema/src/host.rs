@@ -171,6 +171,9 @@ pub trait Host: Send + Sync {
         work: Work<'a>,
     ) -> BoxFuture<'a, Result<(), SqlError>>;
 
+    /// The number of statements that may have written, among those that the session's routines have run.
+    fn routine_writes(&self) -> u64;
+
     /// Refuses a routine body whose meaning depends on `standard_conforming_strings`.
     fn check_strings(&self, body: &str) -> Result<(), SqlError>;
 

@@ -296,6 +296,23 @@ impl Rules {
         self.fill_virtual(&context, row, false).await
     }
 
+    /// The expressions and predicates of the table's indexes that call user functions, but use no column.
+    pub fn constant_index_calls(&self) -> impl Iterator<Item = &Computed> {
+        self.virtual_columns().filter(|column| {
+            let is_used = self.table.indexes.iter().any(|index| self.is_part_of(column, index));
+            is_used && column.calls_routines() && !column.value.uses(|_| true)
+        })
+    }
+
+    /// Evaluates [`Rules::constant_index_calls`] as the current user, and discards their values.
+    pub async fn try_constant_index_calls(&self, running: &Running) -> Result<(), SqlError> {
+        let mut row = vec![Datum::Null; self.table.columns.len()];
+        for column in self.constant_index_calls() {
+            fill(column.form(false), running, &mut row).await?;
+        }
+        Ok(())
+    }
+
     fn virtual_columns(&self) -> impl Iterator<Item = &Computed> {
         self.predicates.iter().chain(&self.index_expressions)
     }

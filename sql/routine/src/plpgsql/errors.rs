@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use sql_error::{RetryScope, SqlError, code, sqlstates_of};
+use sql_error::{SqlError, code, sqlstates_of};
 use sql_parser::plpgsql::{Block, Raise, Sql, Step, Target};
 use sql_types::{Datum, PgType};
 
@@ -193,7 +193,7 @@ fn unrecognized(condition: &str) -> SqlError {
 
 /// The first handler of a block that matches an error.
 fn handler_for<'b>(block: &'b Block, error: &SqlError) -> Result<Option<&'b [Step]>, SqlError> {
-    if error.retry != RetryScope::None || matches!(&error.code[..2], "08" | "40" | "57" | "58" | "XX") {
+    if !error.is_recoverable() {
         return Ok(None);
     }
 

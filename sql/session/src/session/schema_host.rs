@@ -184,6 +184,10 @@ impl Host for SchemaHost<'_> {
         Box::pin(async move { sql_routine::serve_alteration(self.session, running, table, work).await })
     }
 
+    fn routine_writes(&self) -> u64 {
+        self.session.calls.writes()
+    }
+
     fn check_strings(&self, body: &str) -> Result<(), SqlError> {
         sql_routine::check_strings(self.session.settings.base(), body)
     }
