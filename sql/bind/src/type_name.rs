@@ -147,6 +147,20 @@ fn information_schema_domain(parts: &[String]) -> Option<Type> {
     })
 }
 
+/// The type that the columns of the system catalogs have in place of one of PostgreSQL's internal types.
+pub(crate) fn catalog_stand_in(data_type: &DataType) -> Option<PgType> {
+    match data_type {
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => catalog_stand_in(element)?.array(),
+        DataType::Custom(name, modifiers) if modifiers.is_empty() => {
+            let parts = name_parts(name).ok()?;
+            let (own, qualifier) = parts.split_last()?;
+            let is_built_in = qualifier.is_empty() || qualifier == ["pg_catalog"];
+            (is_built_in && matches!(own.as_str(), "aclitem" | "pg_node_tree")).then_some(PgType::Text)
+        }
+        _ => None,
+    }
+}
+
 fn missing(parts: &[String], is_array: bool) -> SqlError {
     let name = parts.join(".");
     SqlError::new(code::UNDEFINED_OBJECT, format!("type \"{name}{}\" does not exist", if is_array { "[]" } else { "" }))

@@ -3,8 +3,8 @@
 use crate::expressions::conditional::Shared;
 use crate::tree::Op;
 use sql_catalog::definition::{CallSyntax, NodeKind, SubqueryKind, Test};
-use sql_error::code;
 use sql_error::stack::level;
+use sql_error::{SqlError, code};
 use sql_functions::FunctionContext;
 use sql_types::{PgType, Type};
 use sqlparser::ast::{self, Expr as Ast};
@@ -15,7 +15,7 @@ use crate::errors::{Result, fail};
 use crate::expressions::ExprBuilder;
 use crate::legacy::text::legacy_type;
 use crate::names::{find_collation, name_parts, unnested};
-use crate::type_name::{NameOrigin, find_stored_type, find_type, resolve_type};
+use crate::type_name::{NameOrigin, catalog_stand_in, find_stored_type, find_type, resolve_type};
 
 impl<'a> Resolver<'a> {
     /// Resolves an expression. Its type may be left `unknown`.
@@ -143,12 +143,34 @@ impl<'a> Resolver<'a> {
     }
 
     fn written_cast(&mut self, operand: &'a Ast, name: &ast::DataType) -> Result<Value> {
-        let to = self.named_type(name)?;
+        let to = match (self.named_type(name), catalog_stand_in(name)) {
+            (Err(error), Some(stand_in))
+                if matches!(error.code, code::UNDEFINED_OBJECT | code::FEATURE_NOT_SUPPORTED) =>
+            {
+                return self.stand_in_cast(operand, name, stand_in);
+            }
+            (to, _) => to?,
+        };
         let value = match (unnested(operand), to.base.element()) {
             (Ast::Array(array), Some(element)) => self.array(&array.elem, Some(element))?,
             _ => self.expression(operand)?,
         };
         self.cast(value, to)
+    }
+
+    /// A cast to a type for which the system catalogs have a stand-in. Such a type has no input function, so the operand
+    /// must be NULL or a column of the stand-in type.
+    fn stand_in_cast(&mut self, operand: &'a Ast, name: &ast::DataType, stand_in: PgType) -> Result<Value> {
+        let value = self.expression(operand)?;
+        let needs_no_input = match unnested(operand) {
+            Ast::Value(literal) => literal.value == ast::Value::Null,
+            Ast::Identifier(_) | Ast::CompoundIdentifier(_) => value.expr.ty.base == stand_in,
+            _ => false,
+        };
+        if !needs_no_input {
+            return Err(SqlError::unsupported(format!("a cast to {name} of anything but NULL or a catalog column")));
+        }
+        self.cast(value, stand_in.into())
     }
 
     /// An explicit cast. A definition omits it where it only gives a literal its type.
