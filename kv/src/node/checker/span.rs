@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::CheckInfo;
 use crate::api::{KvError, Span};
 use crate::consistency::CheckStatus;
@@ -53,7 +55,7 @@ impl Shared {
             successors.into_iter().rev().for_each(|range| pending.push_front((range, repeats + 1)));
         }
         checked.sort_by(|one, other| one.descriptor.start.cmp(&other.descriptor.start));
-        Ok(checked)
+        Ok(with_gaps(checked, &span))
     }
 
     async fn check_listed(&self, range: RangeInfo) -> CheckInfo {
@@ -69,7 +71,10 @@ impl Shared {
     /// directory does, but only the directory knows of a range that has merged or moved away.
     async fn is_outdated(&self, result: &CheckInfo, part: &Span) -> bool {
         let old = &result.descriptor;
-        if self.measure_range(old.clone()).await.descriptor.end != old.end {
+        let measured = self.measure_range(old.clone()).await;
+        // Only a leader's descriptor proves that the check covered all of the listed keys.
+        let is_unconfirmed = result.status == CheckStatus::Consistent && measured.leader.is_none();
+        if measured.descriptor.end != old.end || is_unconfirmed {
             return true;
         }
         let is_newer = |new: &RangeDescriptor| new.generation > old.generation;
@@ -129,6 +134,30 @@ impl Shared {
     }
 }
 
+/// Adds an indeterminate result for each part of the span that the directory did not list.
+///
+/// REQUIRES: the results are sorted by their start keys.
+fn with_gaps(checked: Vec<CheckInfo>, span: &Span) -> Vec<CheckInfo> {
+    let gap = |start: &Bytes, end: &Bytes| {
+        (start < end).then(|| CheckInfo {
+            descriptor: RangeDescriptor { start: start.clone(), end: end.clone(), ..RangeDescriptor::default() },
+            status: CheckStatus::Indeterminate,
+            detail: "the directory does not list the range of these keys yet".to_owned(),
+        })
+    };
+
+    let (mut reached, end) = keys::bounds(span);
+    let mut all = Vec::new();
+    for result in checked {
+        let part = part_of(span, &result.descriptor);
+        all.extend(gap(&reached, &part.start));
+        all.push(result);
+        reached = reached.max(part.end);
+    }
+    all.extend(gap(&reached, &end));
+    all
+}
+
 /// The keys of `span` that a range holds.
 fn part_of(span: &Span, range: &RangeDescriptor) -> Span {
     let (start, end) = keys::bounds(span);
@@ -141,3 +170,6 @@ fn part_of(span: &Span, range: &RangeDescriptor) -> Span {
 fn includes(outer: &RangeDescriptor, inner: &RangeDescriptor) -> bool {
     outer.start <= inner.start && (outer.end.is_empty() || !inner.end.is_empty() && inner.end <= outer.end)
 }
+
+#[cfg(test)]
+mod tests;
