@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from bench_settings import PRODUCTION_FLAGS
 from consumers import contents, new_database, until
 from migration_servers import Cluster, cluster, connect, postgresql, postgresql_programs, query
 from samples import record, save
@@ -227,7 +228,7 @@ def main() -> None:
     with (
         tempfile.TemporaryDirectory() as name,
         cluster(arguments.meridian, arguments.port, Path(name), *flags) as nodes,
-        postgresql(PROGRAMS, port, Path(name) / "postgresql.log", syncs=True),
+        postgresql(PROGRAMS, port, Path(name) / "postgresql.log", syncs=True, flags=PRODUCTION_FLAGS),
     ):
         if arguments.measurement == "publishing":
             publishing(nodes, arguments.scale, arguments.seconds, arguments.split)

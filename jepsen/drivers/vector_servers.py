@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from bench_settings import PRODUCTION_FLAGS
 from migration_servers import connect, postgresql, postgresql_programs, url
 from psycopg.adapt import Dumper
 from psycopg.pq import Format
@@ -15,11 +16,9 @@ from servers import eventually, running
 from vector_data import Vectors
 
 POSTGRESQL_FLAGS = [
-    "--shared_buffers=2GB",
-    "--maintenance_work_mem=1GB",
+    *PRODUCTION_FLAGS,
     "--max_parallel_workers_per_gather=0",
     "--max_parallel_maintenance_workers=0",
-    "--max_wal_size=8GB",
     "--wal_level=replica",
     "--autovacuum=off",
     "--jit=off",

@@ -18,6 +18,7 @@ from .page import Origin, Run
 from .tables import Figures
 
 ROOT = Path(__file__).resolve().parents[2]
+POSTGRESQL_CONF = ROOT / "jepsen/bench/src/postgresql.conf"
 COMMAND_TIMEOUT_SECONDS = 2400
 # The machine is idle if it uses less than this many cores during a window. The previous section may need a while to drain.
 IDLE_CORES = 0.1
@@ -52,7 +53,8 @@ def unpack(tarball: Path, binary: Path) -> Origin:
         commit += "-dirty"
     # The build's name includes the commit that it was made from.
     build = dict(line.split(": ", 1) for line in version.splitlines()[1:])["build"]
-    return Origin(tarball=tarball.name, sha256=sha256(binary), version=build, commit=commit, machine=machine())
+    settings = re.findall(r"^\w+ = .+", POSTGRESQL_CONF.read_text(), re.MULTILINE)
+    return Origin(tarball=tarball.name, sha256=sha256(binary), version=build, commit=commit, machine=machine(), postgresql=settings)
 
 
 def sha256(path: Path) -> str:

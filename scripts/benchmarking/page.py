@@ -14,13 +14,14 @@ BLOCK = re.compile(r"(<!-- generated: ([\w-]+) -->\n).*?(<!-- end -->)", re.DOTA
 
 
 class Origin(TypedDict):
-    """The binary that was measured, the commit of the benchmarks, and the machine."""
+    """The binary that was measured, the commit of the benchmarks, the machine, and PostgreSQL's settings."""
 
     tarball: str
     sha256: str
     version: str
     commit: str
     machine: str
+    postgresql: list[str]
 
 
 class Run(TypedDict):
@@ -85,9 +86,10 @@ def summary(blocks: Mapping[str, Block], origins: list[Origin]) -> list[str]:
         f"by the benchmarks of commit `{origin['commit']}`, on {origin['machine']}."
         for origin in origins
     )
+    settings = dict.fromkeys(f"PostgreSQL runs with `{'`, `'.join(origin['postgresql'])}`." for origin in origins)
     losses = sum(comparison.ratio > 1 for comparison, _ in ranked)
     lead = f"Meridian is slower than PostgreSQL in {losses} of these {len(ranked)} comparisons. The worst comes first."
-    return [*sources, lead, ranking(ranked, "")]
+    return [*sources, *settings, lead, ranking(ranked, "")]
 
 
 def headline(blocks: Mapping[str, Block], origins: list[Origin]) -> list[str]:

@@ -8,7 +8,8 @@ from .sections import SECTIONS
 
 
 def saved(figures: tables.Figures, sha256: str = "a" * 64) -> page.Saved:
-    origin = page.Origin(tarball="m.tar.gz", sha256=sha256, version="meridian 1", commit="c", machine="2 cores")
+    settings = ["work_mem = 1MB", "jit = off"]
+    origin = page.Origin(tarball="m.tar.gz", sha256=sha256, version="meridian 1", commit="c", machine="2 cores", postgresql=settings)
     return page.Saved(origin=origin, runs=[page.Run(command="jepsen bench --runs 3", figures=figures)])
 
 
@@ -34,6 +35,10 @@ class Rendering(unittest.TestCase):
         texts, _ = page.render({"everyday": saved(TIMES), "large": saved({"bad, s": both([99], [1]), "good, s": both([1], [2])})})
         self.assertIn("Large store: bad", texts["headline"])
         self.assertNotIn("Large store: good", texts["headline"])
+
+    def test_the_summary_states_the_settings_of_postgresql_once(self) -> None:
+        texts, _ = page.render({"everyday": saved(TIMES), "queue": saved(RATES)})
+        self.assertEqual(texts["summary"].count("PostgreSQL runs with `work_mem = 1MB`, `jit = off`."), 1)
 
     def test_different_binaries_are_reported_on_both_pages(self) -> None:
         texts, problems = page.render({"everyday": saved(TIMES), "queue": saved(RATES, "b" * 64)})

@@ -16,6 +16,9 @@ use super::report::System;
 pub(super) const IDLE_WINDOW: Duration = Duration::from_millis(500);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1_800);
 
+/// Meridian sizes its caches for the machine, so PostgreSQL's small defaults would make the comparison unfair.
+const POSTGRES_SETTINGS: &str = include_str!("postgresql.conf");
+
 /// A database under test. Dropping it stops its servers.
 pub(super) enum Subject {
     /// One build, reached through the leaseholder, another node, and all nodes.
@@ -45,7 +48,8 @@ impl Subject {
             _ if arguments.no_postgres => {}
             Some(binaries) => {
                 for (system, standbys) in [(System::PostgresAlone, 0), (System::PostgresStandbys, 2)] {
-                    let server = Server::start(&binaries, &directory.join(format!("pg{standbys}")), standbys).await?;
+                    let data = directory.join(format!("pg{standbys}"));
+                    let server = Server::start_with(&binaries, &data, standbys, POSTGRES_SETTINGS).await?;
                     subjects.push(Subject::Postgres(system, server));
                 }
             }

@@ -31,6 +31,11 @@ pub struct Server {
 impl Server {
     /// Starts a fresh primary with so many synchronous standbys, any one of which must have a commit on disk.
     pub async fn start(bin: &Path, directory: &Path, standbys: usize) -> Result<Server> {
+        Self::start_with(bin, directory, standbys, "").await
+    }
+
+    /// Like [`Server::start`], with more lines of `postgresql.conf` for the primary and its standbys.
+    pub async fn start_with(bin: &Path, directory: &Path, standbys: usize, configuration: &str) -> Result<Server> {
         let ports = free_ports(1 + standbys)?;
         let mut server = Server { bin: bin.into(), port: ports[0], directories: Vec::new(), user: unprivileged_user() };
         std::fs::create_dir_all(directory)?;
@@ -51,7 +56,7 @@ impl Server {
             settings += &format!("synchronous_standby_names = 'ANY 1 ({})'\n", names.join(", "));
         }
         // The names come into force once the standbys are there: commits would wait for them otherwise.
-        server.start_one(&primary, ports[0], "")?;
+        server.start_one(&primary, ports[0], configuration)?;
         for (number, port) in ports.iter().enumerate().skip(1) {
             let standby = directory.join(format!("standby{number}"));
             let source = format!("host=127.0.0.1 port={} user=postgres application_name=s{number}", ports[0]);
