@@ -62,7 +62,7 @@ pub struct BenchArguments {
     /// The everyday and application cases to run; all by default.
     #[arg(long, value_delimiter = ',')]
     pub(crate) cases: Vec<String>,
-    /// How long the queue runs on Meridian.
+    /// How long the queue runs on each system.
     #[arg(long, default_value = "600s", value_parser = parse_duration)]
     pub(crate) queue_time: Duration,
     /// Count the servers' system calls. It needs `perf` and the right to trace, and slows each call a little.

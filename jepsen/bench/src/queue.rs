@@ -22,6 +22,8 @@ const DEQUEUE: &str =
 
 const WORKERS: usize = 4;
 const INTERVALS: u16 = 10;
+/// Each turn has new connections, which must first prepare their statements.
+const WARM_UP: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 struct Worker;
@@ -33,24 +35,25 @@ impl Operation for Worker {
     }
 }
 
-/// Reports the rate in each tenth of `time`. PostgreSQL gets short turns on a vacuumed table, to show the machine's drift.
+/// Reports the rate in each tenth of `time`. The systems take equal turns, and PostgreSQL's start on a vacuumed table.
 pub(super) async fn measure(subjects: &[&Subject], time: Duration, report: &mut Report) -> Result<()> {
     for subject in subjects {
         connect(subject.port()).await?.batch_execute(TABLE).await?;
+        subject.wait_until_idle().await?;
     }
 
+    let turn = time / u32::from(INTERVALS);
     for (interval, subject) in alternate(subjects, INTERVALS) {
-        let mut turn = time / u32::from(INTERVALS);
         if subject.cluster().is_none() {
             connect(subject.port()).await?.batch_execute("VACUUM jobs").await?;
-            turn /= 20;
         }
         let target = Target { ports: vec![subject.port()], ..subject.target() };
-        let figures = closed_loop::run(&target, PRELUDE, vec![Worker; WORKERS], [Duration::ZERO, turn], false).await?;
+        let figures = closed_loop::run(&target, PRELUDE, vec![Worker; WORKERS], [WARM_UP, turn], false).await?;
 
         let name = format!("queue, interval {:02} of {INTERVALS}", interval + 1);
         println!("  {}: {name}: {figures}", subject.system().name());
         report.add_single(format!("{name}, jobs per second"), subject.system(), figures.per_second);
+        subject.wait_until_idle().await?;
     }
     Ok(())
 }
