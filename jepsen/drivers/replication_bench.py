@@ -20,6 +20,8 @@ from samples import record, save
 PROGRAMS = postgresql_programs(15)
 RUNS = 3
 NODE_MIB_MIN = 256
+# Far longer than the large transaction takes, so that a slow run gives a figure and only a stuck one fails.
+CONFIRMATION_TIMEOUT_SECONDS = 900
 SLOT_LAG = "SELECT pg_wal_lsn_diff('{}', confirmed_flush_lsn) FROM pg_replication_slots"
 SPARE_BYTES = "SELECT safe_wal_size FROM pg_replication_slots"
 
@@ -182,7 +184,10 @@ def subscribing(nodes: Cluster, port: int, scale: int, seconds: int) -> None:
 
 def await_confirmation(address: str) -> None:
     end = query(address, "SELECT pg_current_wal_lsn()::text")[0][0]
-    until("a confirmation", lambda: query(address, SLOT_LAG.format(end))[0][0] <= 0)
+    deadline = time.monotonic() + CONFIRMATION_TIMEOUT_SECONDS
+    while query(address, SLOT_LAG.format(end))[0][0] > 0:
+        assert time.monotonic() < deadline, f"the slot has not confirmed {end} after {CONFIRMATION_TIMEOUT_SECONDS} s"
+        time.sleep(0.2)
 
 
 def large_transaction(nodes: Cluster, port: int, megabytes: int) -> None:

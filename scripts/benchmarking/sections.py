@@ -56,12 +56,13 @@ ONLINE_DDL = Command(
     "--scale 10 --only create-index,drop-index,reindex,add-check,add-foreign-key,validate,add-column,alter-type,primary-key",
     "--scale 1 --only add-check",
 )
+# The large transaction is the likeliest to fail, and a failure discards the whole section.
 REPLICATION = [
+    driver("replication_bench", "large", "--megabytes 1024", "--megabytes 1"),
     driver("replication_bench", "publishing", "--scale 10 --seconds 6", "--scale 1 --seconds 1"),
     driver("replication_bench", "publishing --split", "--scale 10 --seconds 6", "--scale 1 --seconds 1"),
     driver("replication_bench", "sequencer", "--seconds 6", "--seconds 1"),
     driver("replication_bench", "subscribing", "--scale 10 --seconds 6", "--scale 1 --seconds 1"),
-    driver("replication_bench", "large", "--megabytes 1024", "--megabytes 1"),
 ]
 VECTORS = driver(
     "vector_bench", "--only exact build search insert", "--runs 3 --queries 100", "--runs 1 --queries 10 --data fashion --rows 1000"

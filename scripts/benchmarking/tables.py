@@ -209,7 +209,7 @@ def backup(figures: Figures) -> Block:
     return Block([text, table(["Without a counterpart", "Meridian"], ours)], comparisons)
 
 
-def replication(one_range: Figures, split: Figures, sequencer: Figures, subscribing: Figures, big: Figures) -> Block:
+def replication(big: Figures, one_range: Figures, split: Figures, sequencer: Figures, subscribing: Figures) -> Block:
     rows = []
     for layout, figures in [("All tables in one range", one_range), ("A range for each table", split)]:
         shares = [spread(figures["share of throughput"][slot]) for slot in ["unread slot", "consumer"]]
