@@ -40,7 +40,7 @@ TPC_C = bench(
     "tpc-c", "--warehouses 2 --clients 4,16 --runs 3 --time 12s", "--warehouses 1 --clients 2 --time 1s --warmup 0s"
 )
 EVERYDAY = bench("everyday", "--rows 100000 --runs 3", "--rows 1000 --cases delete-half,min-max")
-APPLICATIONS = bench("applications", "--rows 100000 --runs 1", "--rows 1000 --cases forum-thread")
+APPLICATIONS = bench("applications", "--rows 100000 --runs 3", "--rows 1000 --cases forum-thread")
 LATENCY = [
     Command("jepsen regions --clock-error 1ms latency", "--samples 9", "--samples 1"),
     Command("jepsen regions --clock-error 250ms latency", "--samples 3", "--samples 1"),
