@@ -67,10 +67,12 @@ def measure_sections(tarball: Path, names: list[str], jepsen: Path, smoke: Path 
     return failures
 
 
-def update_pages(smoke: Path | None, is_check: bool) -> list[str]:
-    """Rewrites the pages, or only compares them. Returns the problems."""
+def update_pages(smoke: Path | None, is_check: bool) -> tuple[list[str], list[str]]:
+    """Rewrites the pages, or only compares them. Returns the failures and the warnings."""
     paths = {name: (smoke or REPORT) / f"{name}.json" for name in SECTIONS}
-    texts, problems = page.render({name: json.loads(path.read_text()) for name, path in paths.items() if path.exists()})
+    saved = {name: json.loads(path.read_text()) for name, path in paths.items() if path.exists()}
+    texts, problems = page.render(saved)
+    failures = [f"Section {name} was measured, but its figures cannot be rendered." for name in saved if name not in texts]
 
     for source in PAGES:
         target, text = smoke / source.name if smoke else source, page.fill(source.read_text(), texts)
@@ -83,7 +85,7 @@ def update_pages(smoke: Path | None, is_check: bool) -> list[str]:
     if not (problems or is_check or smoke):
         for stale in set(REPORT.glob("*.json")) - set(paths.values()):
             stale.unlink()
-    return problems
+    return failures, problems
 
 
 def main() -> int:
@@ -96,7 +98,8 @@ def main() -> int:
         names, failures = arguments.sections or list(SECTIONS), []
         if arguments.tarball:
             failures = measure_sections(arguments.tarball, names, arguments.jepsen.resolve(), arguments.smoke)
-        problems = update_pages(arguments.smoke, arguments.check)
+        unrendered, problems = update_pages(arguments.smoke, arguments.check)
+        failures += unrendered
     except ERRORS as error:
         failures, problems = [str(error)], []
     except KeyboardInterrupt:

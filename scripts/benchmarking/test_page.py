@@ -1,9 +1,15 @@
 """Tests of the rendering, on made-up figures: `python3 -B -m unittest discover -s scripts`."""
 
+import contextlib
+import io
+import json
+import tempfile
 import unittest
+from pathlib import Path
+from unittest import mock
 
 from . import page, tables
-from .main import PAGES
+from .main import PAGES, main
 from .sections import SECTIONS
 
 
@@ -70,3 +76,17 @@ class Rendering(unittest.TestCase):
             heading = [line for line in manual[: block.start()].splitlines() if line.startswith("#")][-1]
             anchors[block[2]] = heading.strip("# ").lower().replace(" ", "-")
         self.assertEqual(anchors, {"summary": "benchmarks"} | {name: section.anchor for name, section in SECTIONS.items()})
+
+
+class ExitStatus(unittest.TestCase):
+    def status(self, queue: tables.Figures) -> int:
+        with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stderr(io.StringIO()), mock.patch("signal.signal"):
+            Path(directory, "queue.json").write_text(json.dumps(saved(queue)))
+            with mock.patch("sys.argv", ["benchmarks", "--render", "--smoke", directory]):
+                return main()
+
+    def test_unmeasured_sections_only_warn(self) -> None:
+        self.assertEqual(self.status(RATES), 0)
+
+    def test_a_measured_section_that_cannot_be_rendered_fails(self) -> None:
+        self.assertEqual(self.status({"interval 1": {tables.LEASEHOLDER: [1]}}), 1)
