@@ -10,9 +10,11 @@ import statistics
 import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from importlib import import_module
 from pathlib import Path
 
 import numpy as np
+from migration_servers import postgresql_programs
 from samples import record, save
 from vector_data import DATA_SETS, INNER_PRODUCT, DataSet, Metric, Vectors
 from vector_servers import Cost, Encoded, Server, both_servers, encode
@@ -334,6 +336,17 @@ def write(server: Server, statement: str, rows: list[Row], batch: int) -> None:
         assert cursor.rowcount == len(part), f"{server.name} wrote {cursor.rowcount} of {len(part)} rows"
 
 
+def prepare(names: list[str], cache: Path) -> None:
+    """Fails if a requirement is missing. Computing the data sets needs their sources, and the embedding model."""
+    library = postgresql_programs(18).parent / "lib/vector.so"
+    if not library.exists():
+        raise SystemExit(f"found no pgvector at {library}; `.ci/tools vectors` installs it")
+    import_module("matplotlib.figure")
+
+    for name in names:
+        DATA_SETS[name].load(cache)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("meridian", help="the server's binary")
@@ -345,9 +358,14 @@ def main() -> None:
     parser.add_argument("--report", type=Path, help="a directory for the figures, as JSON, and plots of recall against queries a second")
     parser.add_argument("--only", nargs="+", choices=PIECES, default=PIECES)
     parser.add_argument("--port", type=int, default=27420, help="the first of 4 free ports")
+    parser.add_argument("--prepare", action="store_true", help="only check the requirements, and cache the data sets")
     arguments = parser.parse_args()
     if min(arguments.queries, arguments.runs) < 1 or (arguments.rows is not None and arguments.rows < TENANTS):
         parser.error(f"--queries and --runs must be at least 1, and --rows at least {TENANTS}")
+
+    if arguments.prepare:
+        prepare(arguments.data, arguments.cache)
+        return
 
     for name in arguments.data:
         with tempfile.TemporaryDirectory() as directory, both_servers(arguments.meridian, arguments.port, Path(directory)) as servers:

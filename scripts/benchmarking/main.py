@@ -40,6 +40,14 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def check_prerequisites(names: list[str], binary: Path, jepsen: Path, is_smoke: bool) -> None:
+    for check in dict.fromkeys(check for name in names for check in SECTIONS[name].checks):
+        try:
+            measure.execute(check.line(is_smoke), binary, jepsen)
+        except ERRORS as error:
+            raise Failure(f"a prerequisite is missing: {error}; run `bash .ci/tools postgres vectors`") from error
+
+
 def measure_sections(tarball: Path, names: list[str], jepsen: Path, smoke: Path | None) -> list[str]:
     """Saves the figures of each section that succeeds, and returns the failures of the others."""
     if not os.access(jepsen, os.X_OK):
@@ -52,6 +60,8 @@ def measure_sections(tarball: Path, names: list[str], jepsen: Path, smoke: Path 
     with tempfile.TemporaryDirectory() as unpacked:
         binary = Path(unpacked, "meridian")
         origin = measure.unpack(tarball, binary)
+        check_prerequisites(names, binary, jepsen, bool(smoke))
+
         for name in names:
             print(f"\n== {name}", flush=True)
             start = time.monotonic()

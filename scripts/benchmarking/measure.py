@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -89,26 +90,29 @@ def require_idle() -> None:
     raise Failure(f"the machine is not idle: {cores:.2f} cores are busy, and the limit is {IDLE_CORES}")
 
 
-def run(line: str, binary: Path, jepsen: Path) -> Run:
-    """Runs a command as the page shows it, with `--report`."""
+def execute(line: str, binary: Path, jepsen: Path, *more: str) -> None:
+    """Runs a command as the page shows it, with more arguments."""
     drivers = Path(os.environ.get("MERIDIAN_DRIVERS", Path.home() / ".cache/meridian/drivers"))
     paths = {"jepsen": jepsen, "python": drivers / "bin/python", "$MERIDIAN_BINARY": binary}
-    command = [str(paths.get(word, word)) for word in line.split()]
+    command = [str(paths.get(word, word)) for word in shlex.split(line)]
     variables = {"MERIDIAN_BINARY": str(binary), "MERIDIAN_STORAGE_ENGINE": "rocksdb", "PYTHONDONTWRITEBYTECODE": "1"}
 
     print(f"$ {line}", flush=True)
-    with (
-        tempfile.TemporaryDirectory() as report,
-        subprocess.Popen([*command, "--report", report], cwd=ROOT, env=os.environ | variables, start_new_session=True) as process,
-    ):
+    with subprocess.Popen([*command, *more], cwd=ROOT, env=os.environ | variables, start_new_session=True) as process:
         try:
             status = process.wait(COMMAND_TIMEOUT_SECONDS)
         finally:
             # An interrupted benchmark stops its servers, and a killed one would not.
             process.send_signal(signal.SIGINT)
             process.wait()
-        if status != 0:
-            raise Failure(f"`{line}` ended with status {status}")
+    if status != 0:
+        raise Failure(f"`{line}` ended with status {status}")
+
+
+def run(line: str, binary: Path, jepsen: Path) -> Run:
+    """Runs a benchmark with `--report`, and reads its figures."""
+    with tempfile.TemporaryDirectory() as report:
+        execute(line, binary, jepsen, "--report", report)
 
         figures: Figures = {}
         for row, column, sample in samples(Path(report)):

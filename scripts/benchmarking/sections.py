@@ -1,6 +1,6 @@
 """The sections of the page: the commands that measure each, and the function that renders their figures."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from . import tables
@@ -8,23 +8,28 @@ from . import tables
 
 @dataclass(frozen=True)
 class Command:
-    """A benchmark that accepts `--report`, with its arguments for a real run and for a smoke test."""
+    """A command line, with its arguments for a real run and for a smoke test. A benchmark must accept `--report`."""
 
     common: str
-    real: str
-    smoke: str
+    real: str = ""
+    smoke: str = ""
 
     def line(self, is_smoke: bool) -> str:
         return f"{self.common} {self.smoke if is_smoke else self.real}".strip()
 
 
+POSTGRESQL = Command("/usr/lib/postgresql/15/bin/pgbench --version")
+PSYCOPG = Command("python -c 'import psycopg'")
+
+
 @dataclass(frozen=True)
 class Section:
-    """`anchor` is its heading in the page. `render` takes the figures of each command."""
+    """`anchor` is its heading in the page. `render` takes the figures of each command. `checks` fail if a prerequisite is missing."""
 
     anchor: str
     render: Callable[..., tables.Block]
     commands: list[Command]
+    checks: Sequence[Command] = (POSTGRESQL,)
 
 
 def bench(piece: str, real: str, smoke: str) -> list[Command]:
@@ -67,9 +72,11 @@ REPLICATION = [
 VECTORS = driver(
     "vector_bench", "--only exact build search insert", "--runs 3 --queries 100", "--runs 1 --queries 10 --data fashion --rows 1000"
 )
+VECTOR_DATA = driver("vector_bench", "--prepare", "", "--data fashion")
 EXPIRY = driver(
     "expiry_bench", "", "--scale 10 --rows 1000000 --runs 5 --seconds 10", "--scale 1 --rows 100000 --runs 1 --seconds 1"
 )
+STATISTICS = driver("statistics_cost", "", "--pairs 500", "--pairs 4")
 
 SECTIONS = {
     "pgbench": Section("short-statements", tables.pgbench, PGBENCH),
@@ -79,14 +86,14 @@ SECTIONS = {
     "applications": Section("application-queries", tables.applications, APPLICATIONS),
     "queue": Section("job-queue", tables.queue, bench("queue", "--queue-time 120s", "--queue-time 10s")),
     "large": Section("large-stores", tables.large, bench("large", "--large-scale 100 --memory-mib 2048", "--large-scale 1")),
-    "latency": Section("latency", tables.latency, LATENCY),
-    "loss": Section("loss-of-a-region", tables.loss, LOSS),
-    "overload": Section("overload", tables.overload, OVERLOAD),
+    "latency": Section("latency", tables.latency, LATENCY, checks=[]),
+    "loss": Section("loss-of-a-region", tables.loss, LOSS, checks=[]),
+    "overload": Section("overload", tables.overload, OVERLOAD, checks=[]),
     "online-ddl": Section("schema-changes", tables.online_ddl, [ONLINE_DDL]),
     "schema-load": Section("loading-a-schema", tables.schema_load, bench("schema-load", "--runs 3", "")),
     "backup": Section("backup-and-restore", tables.backup, bench("backup", "--backup-mib 512", "--backup-mib 1")),
-    "replication": Section("logical-replication", tables.replication, REPLICATION),
-    "vectors": Section("vector-search", tables.vectors, [VECTORS]),
-    "expiry": Section("row-ttl", tables.expiry, [EXPIRY]),
-    "statistics": Section("cost-of-statistics", tables.statistics_cost, [driver("statistics_cost", "", "--pairs 500", "--pairs 4")]),
+    "replication": Section("logical-replication", tables.replication, REPLICATION, checks=[POSTGRESQL, PSYCOPG]),
+    "vectors": Section("vector-search", tables.vectors, [VECTORS], checks=[VECTOR_DATA]),
+    "expiry": Section("row-ttl", tables.expiry, [EXPIRY], checks=[POSTGRESQL, PSYCOPG]),
+    "statistics": Section("cost-of-statistics", tables.statistics_cost, [STATISTICS], checks=[PSYCOPG]),
 }
