@@ -43,7 +43,9 @@ def render(saved: Mapping[str, Saved]) -> tuple[dict[str, str], list[str]]:
     for name, section in SECTIONS.items():
         try:
             if name in saved:
-                blocks[name] = section.render(*(run["figures"] for run in saved[name]["runs"]))
+                words = saved[name]["runs"][0]["command"].split()
+                options = [words[words.index(option) + 1] for option in section.options]
+                blocks[name] = section.render(*(run["figures"] for run in saved[name]["runs"]), *options)
         except (ArithmeticError, LookupError, StopIteration, TypeError, ValueError) as error:
             problems.append(f"The saved figures of `{name}` are incomplete: {error!r}.")
 
@@ -96,7 +98,10 @@ def headline(blocks: Mapping[str, Block], origins: list[Origin]) -> list[str]:
     """The README's excerpt of the summary. It always includes the worst comparison."""
     ranked = worst_first(blocks)
     chosen = ranked[:1] + [line for line in ranked[1:] if line[0].is_headline]
-    lead = f"With all servers and clients sharing {origins[0]['machine']}, [compared with PostgreSQL](docs/benchmarks.md), worst first:"
+    lead = (
+        "Three nodes without commit wait, [compared with PostgreSQL](docs/benchmarks.md) with two synchronous standbys, unless a row "
+        f"says otherwise. All servers and clients share {origins[0]['machine']}. The worst comes first."
+    )
     return [lead, ranking(chosen, "docs/benchmarks.md"), *(block.headline for block in blocks.values() if block.headline)]
 
 

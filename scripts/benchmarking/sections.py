@@ -24,12 +24,16 @@ PSYCOPG = Command("python -c 'import psycopg'")
 
 @dataclass(frozen=True)
 class Section:
-    """`anchor` is its heading in the page. `render` takes the figures of each command. `checks` fail if a prerequisite is missing."""
+    """`anchor` is its heading in the page, and `checks` fail if a prerequisite is missing.
+
+    `render` takes the figures of each command, and then the values of `options` in the first command.
+    """
 
     anchor: str
     render: Callable[..., tables.Block]
     commands: list[Command]
     checks: Sequence[Command] = (POSTGRESQL,)
+    options: Sequence[str] = ()
 
 
 def bench(piece: str, real: str, smoke: str) -> list[Command]:
@@ -44,8 +48,10 @@ PGBENCH = bench("pgbench", "--runs 3 --time 9s", "--time 1s")
 TPC_C = bench(
     "tpc-c", "--warehouses 2 --clients 4,16 --runs 3 --time 12s", "--warehouses 1 --clients 2 --time 1s --warmup 0s"
 )
+TPC_H = bench("tpc-h", "--tpch-scale 1 --runs 2", "--tpch-scale 0.01")
 EVERYDAY = bench("everyday", "--rows 100000 --runs 3", "--rows 1000 --cases delete-half,min-max")
 APPLICATIONS = bench("applications", "--rows 100000 --runs 3", "--rows 1000 --cases forum-thread")
+LARGE = bench("large", "--large-scale 100 --memory-mib 2048", "--large-scale 1")
 LATENCY = [
     Command("jepsen regions --clock-error 1ms latency", "--samples 9", "--samples 1"),
     Command("jepsen regions --clock-error 250ms latency", "--samples 3", "--samples 1"),
@@ -81,13 +87,13 @@ STATISTICS = driver("statistics_cost", "", "--pairs 500", "--pairs 4")
 SECTIONS = {
     "pgbench": Section("short-statements", tables.pgbench, PGBENCH),
     "tpc-c": Section("tpc-c", tables.tpc_c, TPC_C),
-    "tpc-h": Section("tpc-h", tables.tpc_h, bench("tpc-h", "--tpch-scale 1 --runs 2", "--tpch-scale 0.01")),
+    "tpc-h": Section("tpc-h", tables.tpc_h, TPC_H, options=["--tpch-scale"]),
     "everyday": Section("everyday-statements", tables.everyday, EVERYDAY),
     "applications": Section("application-queries", tables.applications, APPLICATIONS),
     "queue": Section("job-queue", tables.queue, bench("queue", "--queue-time 120s", "--queue-time 10s")),
-    "large": Section("large-stores", tables.large, bench("large", "--large-scale 100 --memory-mib 2048", "--large-scale 1")),
+    "large": Section("large-stores", tables.large, LARGE, options=["--large-scale"]),
     "latency": Section("latency", tables.latency, LATENCY, checks=[]),
-    "loss": Section("loss-of-a-region", tables.loss, LOSS, checks=[]),
+    "loss": Section("loss-of-a-region", tables.loss, LOSS, checks=[], options=["--ranges", "--clock-error"]),
     "overload": Section("overload", tables.overload, OVERLOAD, checks=[]),
     "online-ddl": Section("schema-changes", tables.online_ddl, [ONLINE_DDL]),
     "schema-load": Section("loading-a-schema", tables.schema_load, bench("schema-load", "--runs 3", "")),

@@ -15,11 +15,15 @@ ALL_NODES = "all_gateways"
 STANDBYS = "postgres_standbys"
 ALONE = "postgres_alone"
 RATIO = "Time ratio"
+ACCOUNTS_PER_SCALE = 100_000
 
 
 @dataclass(frozen=True)
 class Comparison:
-    """A line of the summary: Meridian's time as a multiple of PostgreSQL's. The README repeats the headlines."""
+    """A line of the summary: Meridian's time as a multiple of PostgreSQL's.
+
+    The README repeats the headlines and the worst line, so `workload` must be clear without its section.
+    """
 
     workload: str
     ratio: float
@@ -100,7 +104,7 @@ def tpc_c(figures: Figures) -> Block:
     return Block([table(["System", "Transactions a second", RATIO, "Retries for each"], rows)], comparisons)
 
 
-def tpc_h(figures: Figures) -> Block:
+def tpc_h(figures: Figures, scale: str) -> Block:
     """A query's first sample is its first run."""
     times = {side: [sum(run) for run in zip(*(cells[side] for cells in figures.values()), strict=True)] for side in [LEASEHOLDER, ALONE]}
     phases = {"first runs": slice(1), "later runs": slice(1, None)}
@@ -112,7 +116,10 @@ def tpc_h(figures: Figures) -> Block:
         each = {name: median(divide(cells[LEASEHOLDER][part], cells[ALONE][part])) for name, cells in figures.items()}
         slower = [f"{name} ({number(each[name])})" for name in sorted(each, key=lambda name: -each[name]) if each[name] > 1]
         parts.append(f"Slower than PostgreSQL on {phase}: {', '.join(slower) or 'none'}.")
-    return Block(parts, [Comparison(f"TPC-H, {phase}", ratio, True) for phase, ratio in ratios.items()])
+
+    names = {"first runs": "first runs", "later runs": "later runs, from the column cache"}
+    title = f"TPC-H at scale {scale}, against PostgreSQL without standbys"
+    return Block(parts, [Comparison(f"{title}: {names[phase]}", ratio, True) for phase, ratio in ratios.items()])
 
 
 def cases(title: str, figures: Figures) -> Block:
@@ -141,13 +148,20 @@ def queue(figures: Figures) -> Block:
         [label, spread(ours[part]), spread(theirs[part]), spread(ratios[part])]
         for label, part in [("The first interval", slice(1)), ("The later intervals", slice(1, None))]
     ]
-    return Block([table(["Jobs a second", "Meridian", "PostgreSQL", RATIO], rows)], [Comparison("Job queue", median(ratios))])
+    comparison = Comparison("A job queue with `SKIP LOCKED` and four workers", median(ratios))
+    return Block([table(["Jobs a second", "Meridian", "PostgreSQL", RATIO], rows)], [comparison])
 
 
-def large(figures: Figures) -> Block:
-    text, ratios = side_by_side("Step", figures)
+def large(figures: Figures, scale: str) -> Block:
+    # A single maximum is not a workload, so it gets no ratio.
+    steps = dict(figures)
+    longest = steps.pop("The longest insert into another table, s")
+    note = f"The other client's longest insert took {spread(longest[LEASEHOLDER])} s, against PostgreSQL's {spread(longest[STANDBYS])} s."
+
+    text, ratios = side_by_side("Step", steps)
     times = {name.removesuffix(", s"): ratio for name, ratio in ratios.items() if name.endswith(", s")}
-    return Block([text], [Comparison(f"Large store: {name}", ratio) for name, ratio in times.items()])
+    title = f"A table of {int(scale) * ACCOUNTS_PER_SCALE:,} rows, in one run"
+    return Block([text, note], [Comparison(f"{title}: {name}", ratio) for name, ratio in times.items()])
 
 
 def latency(small_error: Figures, large_error: Figures) -> Block:
@@ -162,7 +176,7 @@ def latency(small_error: Figures, large_error: Figures) -> Block:
     return Block(parts)
 
 
-def loss(figures: Figures) -> Block:
+def loss(figures: Figures, ranges: str, clock_error: str) -> Block:
     names = {"Kill": "Killed", "Freeze": "Frozen", "Cut": "Cut off"}
     faults = [fault for fault in names if f"{fault}, median" in next(iter(figures.values()))]
     rows = [
@@ -171,8 +185,8 @@ def loss(figures: Figures) -> Block:
     ]
     longest = max(cells[f"{fault}, longest"][0] for cells in figures.values() for fault in faults)
     headline = (
-        f"With `SURVIVE REGION FAILURE`, all writers resumed [within {longest:.1f} s](docs/benchmarks.md#loss-of-a-region) "
-        "of the loss of a region."
+        f"In one run with `SURVIVE REGION FAILURE`, {int(ranges):,} ranges and a clock error of {clock_error.replace('ms', ' ms')}, "
+        f"all writers resumed [within {longest:.1f} s](docs/benchmarks.md#loss-of-a-region) of the loss of a region."
     )
     return Block([table(["Lost region", *(names[fault] for fault in faults)], rows)], headline=headline)
 
@@ -195,7 +209,7 @@ def online_ddl(figures: Figures) -> Block:
 
 def schema_load(figures: Figures) -> Block:
     text, ratios = side_by_side("Seconds", {name.removesuffix(", s").capitalize(): cells for name, cells in figures.items()})
-    return Block([text], [Comparison(name, ratio) for name, ratio in ratios.items()])
+    return Block([text], [Comparison(f"{name} (600 statements)", ratio) for name, ratio in ratios.items()])
 
 
 def backup(figures: Figures) -> Block:
@@ -236,6 +250,8 @@ def vectors(figures: Figures) -> Block:
 
     parts, comparisons = [], []
     for data in [name for name, cells in figures.items() if "shape" in cells]:
+        count, dimensions = figures[data]["shape"]
+        title = f"{count:,.0f} vectors (`{data}`) on one node, against pgvector without standbys, in CPU time"
         rows = []
         for name, cells in figures.items():
             if not name.startswith(f"{data}: "):
@@ -245,12 +261,11 @@ def vectors(figures: Figures) -> Block:
 
             # The summary has the builds, and the searches at the default setting.
             if label == "Build":
-                comparisons.append(Comparison(f"Vectors, `{data}`: index build, in CPU time", ratio))
+                comparisons.append(Comparison(f"{title}: index build", ratio))
             elif "`ef_search = 40`" in label:
                 recalls = " against ".join(f"{cells[f'{server}, recall'][0]:.2f}" for server in ["Meridian", "PostgreSQL"])
-                comparisons.append(Comparison(f"Vectors, `{data}`: {label.split(' at ')[0].lower()}, in CPU time, recall {recalls}", ratio))
+                comparisons.append(Comparison(f"{title}: {label.split(' at ')[0].lower()}, recall {recalls}", ratio))
 
-        count, dimensions = figures[data]["shape"]
         parts.append(table([f"`{data}`: {count:,.0f} rows, {dimensions:.0f} dimensions", "Meridian, ms", "pgvector, ms", "Ratio"], rows))
     return Block(parts, comparisons)
 

@@ -12,11 +12,13 @@ from . import page, tables
 from .main import PAGES, main
 from .sections import SECTIONS
 
+COMMAND = "jepsen bench --runs 3 --large-scale 20 --tpch-scale 3 --ranges 2000 --clock-error 5ms"
+
 
 def saved(figures: tables.Figures, sha256: str = "a" * 64) -> page.Saved:
     settings = ["work_mem = 1MB", "jit = off"]
     origin = page.Origin(tarball="m.tar.gz", sha256=sha256, version="meridian 1", commit="c", machine="2 cores", postgresql=settings)
-    return page.Saved(origin=origin, runs=[page.Run(command="jepsen bench --runs 3", figures=figures)])
+    return page.Saved(origin=origin, runs=[page.Run(command=COMMAND, figures=figures)])
 
 
 def both(ours: list[float], theirs: list[float]) -> dict[str, list[float]]:
@@ -25,6 +27,7 @@ def both(ours: list[float], theirs: list[float]) -> dict[str, list[float]]:
 
 TIMES = {"quick, 9 rows, ms": both([1, 1, 1], [4, 4, 4]), "slow, 9 rows, ms": both([10, 80, 9], [10, 10, 1])}
 RATES = {"interval 1": both([50], [100]), "interval 2": both([50], [100])}
+LONGEST_INSERT = {"The longest insert into another table, s": both([500], [1])}
 
 
 class Rendering(unittest.TestCase):
@@ -33,14 +36,23 @@ class Rendering(unittest.TestCase):
         self.assertIn("| `slow` | 10.0 | 10.0 | 8.00 (1.00–9.00) |", texts["everyday"])
 
     def test_the_summary_ranks_times_and_rates_in_one_direction(self) -> None:
-        texts, _ = page.render({"everyday": saved(TIMES), "queue": saved(RATES), "large": saved({"step, s": both([1], [2])})})
+        large = saved({"step, s": both([1], [2])} | LONGEST_INSERT)
+        texts, _ = page.render({"everyday": saved(TIMES), "queue": saved(RATES), "large": large})
         cells = [line.split(" | ")[1:] for line in texts["summary"].splitlines() if line.startswith("| [")]
         self.assertEqual(cells, [["8.00", "**slower** |"], ["2.00", "**slower** |"], ["1.41", "**slower** |"], ["0.50", "faster |"]])
 
     def test_the_readme_always_has_the_worst_comparison(self) -> None:
-        texts, _ = page.render({"everyday": saved(TIMES), "large": saved({"bad, s": both([99], [1]), "good, s": both([1], [2])})})
-        self.assertIn("Large store: bad", texts["headline"])
-        self.assertNotIn("Large store: good", texts["headline"])
+        large = saved({"bad, s": both([99], [1]), "good, s": both([1], [2])} | LONGEST_INSERT)
+        texts, _ = page.render({"everyday": saved(TIMES), "large": large})
+        self.assertIn("A table of 2,000,000 rows, in one run: bad", texts["headline"])
+        self.assertNotIn("good", texts["headline"])
+
+    def test_the_readme_takes_its_conditions_from_the_commands(self) -> None:
+        queries = {"Q1": {tables.LEASEHOLDER: [2.0, 1.0], tables.ALONE: [2.0, 2.0]}}
+        gaps = {"us-west": {"Kill, median": [1.0], "Kill, longest": [2.0]}}
+        texts, _ = page.render({"tpc-h": saved(queries), "loss": saved(gaps)})
+        self.assertIn("TPC-H at scale 3,", texts["headline"])
+        self.assertIn("2,000 ranges and a clock error of 5 ms", texts["headline"])
 
     def test_the_summary_states_the_settings_of_postgresql_once(self) -> None:
         texts, _ = page.render({"everyday": saved(TIMES), "queue": saved(RATES)})

@@ -58,7 +58,7 @@ async fn steps(subject: &Subject, scale: u64, report: &mut Report) -> Result<[i6
     let (port, system) = (subject.port(), subject.system());
     let (reads, updates) = (100 * scale, 10 * scale);
     for (what, arguments) in [
-        ("pgbench -i".to_owned(), format!("-i -q -I dtgp -s {scale}")),
+        ("Loading with pgbench -i".to_owned(), format!("-i -q -I dtgp -s {scale}")),
         (format!("{} key reads by {CLIENTS} clients", CLIENTS * reads), script("select-only", reads)),
         (format!("{} updates by {CLIENTS} clients", CLIENTS * updates), script("simple-update", updates)),
     ] {
@@ -87,7 +87,7 @@ async fn steps(subject: &Subject, scale: u64, report: &mut Report) -> Result<[i6
     timed("ANALYZE", "ANALYZE pgbench_accounts").await?;
     timed("CREATE INDEX CONCURRENTLY", "CREATE INDEX CONCURRENTLY ON pgbench_accounts (bid, abalance)").await?;
     timed("Deleting a tenth of the rows", &delete).await?;
-    let after = timed("The same count, right after the delete", &count).await?;
+    let after = timed("A count with a filter, right after deleting a tenth of the rows", &count).await?;
     Ok([before, after].map(|rows| rows[0].get(0)))
 }
 
