@@ -200,8 +200,9 @@ def overload(defaults: Figures, with_max_wait: Figures) -> Block:
 
 
 def online_ddl(figures: Figures) -> Block:
+    details = {"add-column": " with `DEFAULT random()`, which rewrites the table"}
     rows = [
-        [f"`{change}`", spread(cells["seconds"]), spread(cells["pause"]), f"{cells['retried'][0]:.0f}"]
+        [f"`{change}`{details.get(change, '')}", spread(cells["seconds"]), spread(cells["pause"]), f"{cells['retried'][0]:.0f}"]
         for change, cells in figures.items()
     ]
     return Block([table(["Change (one run each)", "Duration, s", "Pause, s", "Retried transactions"], rows)])
