@@ -125,8 +125,8 @@ impl Dispatcher {
         self.live_nodes().len()
     }
 
-    /// Runs a task on the least busy of the live candidates, and on the next one if that does not answer. Without
-    /// candidates, any node will do.
+    /// Runs a task on the least busy of the live candidates, and on the next one if that does not answer. The others come
+    /// last, because a late heartbeat is enough to make a node suspect. Without candidates, any live node will do.
     ///
     /// # Errors
     /// The task's error; 58000 if no candidate answers.
@@ -138,9 +138,10 @@ impl Dispatcher {
         let request = Bytes::from(task.encode_length_delimited_to_vec());
         let mut nodes = self.live_nodes();
         nodes.retain(|node_id| candidates.is_empty() || candidates.contains(node_id));
+        let mut suspects = Vec::from_iter(candidates.iter().copied().filter(|node_id| !nodes.contains(node_id)));
 
-        let mut failure = format!("none of the nodes {candidates:?} is live");
-        while let Some(node_id) = self.assign(&mut nodes) {
+        let mut failure = String::new();
+        while let Some(node_id) = self.assign(&mut nodes).or_else(|| self.assign(&mut suspects)) {
             let answer = tokio::select! {
                 biased;
                 answer = self.peers.call(node_id, self.service, request.clone(), self.timeout) => answer,
