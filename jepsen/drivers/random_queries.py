@@ -457,11 +457,13 @@ def main():
         expected = outcome(postgresql, statement, is_ordered)
         refused += isinstance(expected, str)
         with_rows += not isinstance(expected, str) and bool(expected[1])
-        if difference(statement, is_ordered, expected):
-            differing.append((statement, is_ordered, engines))
+        if first := difference(statement, is_ordered, expected):
+            differing.append((statement, is_ordered, engines, first))
         elif forced and not isinstance(expected, str) and not statement.startswith(("UPDATE", "DELETE")) and not has_parameters(statement):
             plans.add(engines[forced], statement)
-    for statement, is_ordered, engines in sorted(differing, key=lambda found: len(found[0]))[:5]:
+    for statement, is_ordered, engines, first in sorted(differing, key=lambda found: len(found[0]))[:5]:
+        # A difference that depends on timing may not survive shrinking.
+        print(f"{statement}\n    {first}\nshrinks to")
         differs = lambda text: difference(text, is_ordered, outcome(postgresql, text, is_ordered))
         while shorter := next(filter(differs, reductions(statement)), None):
             statement = shorter
