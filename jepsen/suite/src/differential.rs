@@ -32,6 +32,14 @@ const MEASURED_STATEMENTS: u64 = 2_000;
 /// The programs that the suite runs.
 const SUITE_SEEDS: std::ops::RangeInclusive<u64> = 1..=12;
 
+/// Scripts that test the comparison itself, and whether it must report a difference.
+const SUITE_SCRIPTS: [(&str, bool); 4] = [
+    (include_str!("differential/programs/scripts/gap_after_failure.sql"), false),
+    (include_str!("differential/programs/scripts/gap_after_success.sql"), true),
+    (include_str!("differential/programs/scripts/sequence_behind.sql"), true),
+    (include_str!("differential/programs/scripts/check_under_role.sql"), true),
+];
+
 const DEFAULT_SHRINK_REPLAYS: usize = 200;
 
 /// `jepsen differential`
@@ -148,7 +156,8 @@ impl Mode {
 pub async fn run(arguments: &DifferentialArguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     if arguments.print {
-        print!("{}", programs::script(arguments.grammar().as_deref(), first, arguments.postgresql_version)?);
+        let grammar = arguments.grammar();
+        print!("{}", programs::script(grammar.as_deref(), first, arguments.postgresql_version, arguments.changes)?);
         return Ok(());
     }
     if let Some(postgres_port) = arguments.postgres_port {
@@ -268,7 +277,7 @@ async fn compare_seeds(
     Ok(())
 }
 
-/// Runs the programs of a few fixed seeds.
+/// Runs the programs of a few fixed seeds, and the scripts that test the comparison.
 pub(super) async fn check_programs(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "programs").await?;
     let mut programs = Programs::new(None, &gateways(cluster), postgres.port(), DEFAULT_SHRINK_REPLAYS)?;
@@ -277,9 +286,17 @@ pub(super) async fn check_programs(cluster: &mut Cluster) -> Result<String> {
             bail!("\n{report}");
         }
     }
+    let summary = programs.summary();
+
+    for (script, differs) in SUITE_SCRIPTS {
+        match programs.compare_script(script).await? {
+            Some(report) => ensure!(differs && !report.contains("shrinking stopped"), "\n{report}"),
+            None => ensure!(!differs, "no difference was found in\n{script}"),
+        }
+    }
 
     programs.clean_up().await?;
-    Ok(programs.summary())
+    Ok(summary)
 }
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {

@@ -13,6 +13,7 @@ mod generate;
 mod grammar;
 mod outcome;
 mod roles;
+mod sequences;
 mod session;
 mod shrink;
 mod step;
@@ -23,12 +24,13 @@ mod turn;
 use std::fmt;
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 pub(crate) use self::database::{DATABASE, Database, Server};
 pub(super) use self::generate::Version;
 use self::generate::generate;
 use self::grammar::Grammar;
+use self::outcome::Failure;
 pub(crate) use self::outcome::{Difference, Outcome, RowOrder};
 use self::shrink::shrink;
 pub(crate) use self::step::Step;
@@ -55,6 +57,7 @@ struct Totals {
     steps: usize,
     succeeded: usize,
     changed_tables: usize,
+    postgres_crashes: usize,
 }
 
 /// The first step at which the servers differ.
@@ -66,13 +69,13 @@ struct Divergence {
 }
 
 /// The program of a seed, as a script. `grammar` is a directory that replaces `jepsen/programs`.
-pub(super) fn script(grammar: Option<&Path>, seed: u64, version: Version) -> Result<String> {
-    Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed), version)?))
+pub(super) fn script(grammar: Option<&Path>, seed: u64, version: Version, is_published: bool) -> Result<String> {
+    Ok(step::script(&generate(&load_grammar(grammar)?, seed, row_order(seed), version, is_published)?))
 }
 
 /// The program of a seed for PostgreSQL 15, as steps.
 pub(crate) fn steps(grammar: Option<&Path>, seed: u64) -> Result<Vec<Step>> {
-    generate(&load_grammar(grammar)?, seed, row_order(seed), Version::Postgres15)
+    generate(&load_grammar(grammar)?, seed, row_order(seed), Version::Postgres15, false)
 }
 
 impl Programs {
@@ -140,7 +143,7 @@ impl Programs {
     /// Runs the program of a seed. If the servers differ, returns a report with a shrunk script.
     pub(super) async fn compare(&mut self, seed: u64) -> Result<Option<String>> {
         let order = row_order(seed);
-        let steps = generate(&self.grammar, seed, order, self.version)?;
+        let steps = generate(&self.grammar, seed, order, self.version, self.meridian.changes.is_some())?;
         self.compare_steps(&format!("program {seed}"), steps, order).await
     }
 
@@ -158,11 +161,11 @@ impl Programs {
             self.set_change_order(order);
         }
 
-        let mut found = self.first_difference(&mut steps, order).await?;
+        let mut found = self.first_difference(name, &mut steps, order).await?;
         // A lease that moves can abort any transaction, so a 40001 counts only if the program differs again.
         if let Some((index, difference)) = found.as_ref().filter(|(_, found)| found.is_serialization_failure()) {
             print!("-- {name} runs again after a serialization failure at step {}\n{difference}", index + 1);
-            found = self.first_difference(&mut steps, order).await?;
+            found = self.first_difference(name, &mut steps, order).await?;
         }
 
         let Some((index, mut difference)) = found else { return Ok(None) };
@@ -190,11 +193,12 @@ impl Programs {
     /// which rows are orphans. A step that rejects one therefore runs again without them, and must agree then.
     async fn first_difference(
         &mut self,
+        name: &str,
         steps: &mut Vec<Step>,
         order: RowOrder,
     ) -> Result<Option<(usize, Difference)>> {
         let mut first_unrepaired = 0;
-        while let Some(Divergence { index, difference, repair }) = self.run(steps, order).await? {
+        while let Some(Divergence { index, difference, repair }) = self.run(name, steps, order).await? {
             let Some(repair) = repair.filter(|_| index >= first_unrepaired) else {
                 return Ok(Some((index, difference)));
             };
@@ -205,16 +209,31 @@ impl Programs {
         Ok(None)
     }
 
-    async fn run(&mut self, steps: &[Step], order: RowOrder) -> Result<Option<Divergence>> {
+    async fn run(&mut self, name: &str, steps: &[Step], order: RowOrder) -> Result<Option<Divergence>> {
         let (mut meridian, mut postgres) =
-            tokio::try_join!(self.meridian.create_database(), self.postgres.create_database())?;
+            tokio::try_join!(create_database(&self.meridian, order), create_database(&self.postgres, order))?;
         self.totals.programs += 1;
 
         let mut previous_rows = Vec::new();
         for (index, step) in steps.iter().enumerate() {
             let reads_tables = (steps.len() - 1 - index).is_multiple_of(self.tables_every);
-            let (actual, expected) =
-                tokio::join!(meridian.observe(step, reads_tables), postgres.observe(step, reads_tables));
+            let (actual, expected) = if order == RowOrder::Specified {
+                let actual = meridian.observe(step, reads_tables).await;
+                postgres.follow_sequences(&mut meridian);
+                (actual, postgres.observe(step, reads_tables).await)
+            } else {
+                tokio::join!(meridian.observe(step, reads_tables), postgres.observe(step, reads_tables))
+            };
+            for (sequence, count) in postgres.take_skipped_values() {
+                println!("-- {name}, step {}: after a failure, Meridian's {sequence} is ahead by {count}", index + 1);
+            }
+
+            if expected.states().contains("") && postgres.recover_from_crash().await? {
+                self.totals.postgres_crashes += 1;
+                print!("{}", step::crash_report(name, steps, index));
+                ensure!(!actual.is_broken(), "Meridian failed in that step too: {:?}", Vec::from_iter(actual.parts()));
+                return Ok(None);
+            }
             expected.ensure_usable().with_context(|| format!("step {}: {}", index + 1, step.sql))?;
 
             self.totals.steps += 1;
@@ -225,8 +244,7 @@ impl Programs {
             }
 
             let Some(difference) = Difference::between(expected, actual, order) else { continue };
-            let is_broken = difference.actual.states().iter().any(|state| state.is_empty() || state.starts_with("XX"));
-            let repair = match difference.first_expected_failure(order).filter(|_| !is_broken) {
+            let repair = match difference.first_expected_failure(order).filter(|_| !difference.actual.is_broken()) {
                 Some(failure) => postgres.orphan_repair(failure).await?,
                 None => None,
             };
@@ -238,12 +256,24 @@ impl Programs {
     /// The difference after the last step, if it resembles `original`.
     async fn replay(&self, steps: &[Step], order: RowOrder, original: &Difference) -> Result<Option<Difference>> {
         // Most candidates lack an object that the last step needs, which one server is enough to show.
-        let expected = self.postgres.create_database().await?.observe_last(steps).await?;
-        if expected.states() != original.expected.states() {
-            return Ok(None);
-        }
+        let resembles = |expected: &Outcome| expected.states() == original.expected.states();
+        let postgres = self.postgres.create_database().await?;
+        let Some(mut expected) = replay_on_postgres(postgres, steps).await?.filter(resembles) else { return Ok(None) };
 
-        let actual = self.meridian.create_database().await?.observe_last(steps).await?;
+        let mut meridian = create_database(&self.meridian, order).await?;
+        let actual = match meridian.observe_last(steps).await {
+            // An earlier `\check` is refused if the candidate lacks the step that resets the role.
+            Err(error) if error.downcast_ref::<Failure>().is_some_and(Failure::is_denial) => return Ok(None),
+            actual => actual?,
+        };
+
+        // Otherwise the candidate could differ by nothing but an allowed gap in a sequence.
+        if order == RowOrder::Specified {
+            let mut postgres = create_database(&self.postgres, order).await?;
+            postgres.follow_sequences(&mut meridian);
+            let Some(aligned) = replay_on_postgres(postgres, steps).await?.filter(resembles) else { return Ok(None) };
+            expected = aligned;
+        }
         Ok(Difference::between(expected, actual, order)
             .filter(|found| found.actual.states() == original.actual.states()))
     }
@@ -254,17 +284,37 @@ impl fmt::Display for Totals {
         let percent = |count: usize| 100 * count / self.steps.max(1);
         write!(
             formatter,
-            "{} programs, {} steps: {} % succeeded, {} % changed a table",
+            "{} programs, {} steps: {} % succeeded, {} % changed a table; {} crashes of PostgreSQL",
             self.programs,
             self.steps,
             percent(self.succeeded),
-            percent(self.changed_tables)
+            percent(self.changed_tables),
+            self.postgres_crashes
         )
     }
 }
 
 pub(crate) fn row_order(seed: u64) -> RowOrder {
     if seed.is_multiple_of(2) { RowOrder::Specified } else { RowOrder::Unspecified }
+}
+
+/// Only programs with a specified row order call `nextval` in statements that change their tables.
+async fn create_database(server: &Server, order: RowOrder) -> Result<Database> {
+    let mut database = server.create_database().await?;
+    if order == RowOrder::Specified {
+        database.track_sequences().await?;
+    }
+    Ok(database)
+}
+
+/// The outcome of the last step, unless PostgreSQL crashes.
+async fn replay_on_postgres(mut postgres: Database, steps: &[Step]) -> Result<Option<Outcome>> {
+    let outcome = postgres.observe_last(steps).await;
+    let is_unanswered = outcome.as_ref().map_or(true, |outcome| outcome.states().contains(""));
+    if is_unanswered && postgres.recover_from_crash().await? {
+        return Ok(None);
+    }
+    outcome.map(Some)
 }
 
 fn load_grammar(directory: Option<&Path>) -> Result<Grammar> {

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use jepsen_harness::cluster::connect;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
 use super::changes::Changes;
 use super::outcome::{Answer, Failure, Outcome, RowOrder};
-use super::session::Session;
+use super::sequences::Sequences;
+use super::session::{Session, rows};
 use super::step::Step;
 use super::turn::{self, Dialect, Turn, Waiting};
 
@@ -24,6 +25,9 @@ const ROLES: &str = r#"jepsen_ann, "jepsen.Bob", jepsen_staff"#;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The time that PostgreSQL gets to end its other connections after one process has crashed.
+const CRASH_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub(crate) struct Server {
@@ -42,6 +46,8 @@ pub(crate) struct Database {
     /// Never empty. Further sessions connect at their first turn.
     sessions: Vec<Session>,
     changes: Option<Changes>,
+    sequences: Option<Sequences>,
+    steps_begun: usize,
 }
 
 impl Server {
@@ -87,7 +93,7 @@ impl Server {
             anyhow::Ok((first, changes))
         };
         let (first, changes) = bounded(open).await?;
-        Ok(Database { server: self.clone(), admin, sessions: vec![first], changes })
+        Ok(Database { server: self.clone(), admin, sessions: vec![first], changes, sequences: None, steps_begun: 0 })
     }
 }
 
@@ -109,7 +115,7 @@ impl Database {
     }
 
     /// Runs all steps, and observes only the last.
-    pub async fn observe_last(mut self, steps: &[Step]) -> Result<Outcome> {
+    pub async fn observe_last(&mut self, steps: &[Step]) -> Result<Outcome> {
         let (last, earlier) = steps.split_last().context("the program is empty")?;
         for step in earlier {
             bounded(self.run(step)).await?;
@@ -125,6 +131,49 @@ impl Database {
         Ok(rows(&lines).next().map(|sql| Step { sql: sql.to_owned(), simplifications: Vec::new() }))
     }
 
+    /// Reads the sequences after each further step, for [`Database::follow_sequences`].
+    pub async fn track_sequences(&mut self) -> Result<()> {
+        let session = &mut self.sessions[0];
+        bounded(session.query(&self.server.dialect.apply(include_str!("sequences.sql")))).await??;
+        session.answers.clear();
+        self.sequences = Some(Sequences::default());
+        Ok(())
+    }
+
+    /// Makes PostgreSQL leave the same gaps in its sequences as `meridian` has left in the steps that it is ahead.
+    pub fn follow_sequences(&mut self, meridian: &mut Database) {
+        if let (Some(own), Some(other)) = (&mut self.sequences, &mut meridian.sequences) {
+            own.readings = std::mem::take(&mut other.readings);
+        }
+    }
+
+    /// The sequences in which PostgreSQL has skipped values since the last call, and how many.
+    pub fn take_skipped_values(&mut self) -> Vec<(String, usize)> {
+        self.sequences.as_mut().map(|sequences| std::mem::take(&mut sequences.skipped)).unwrap_or_default()
+    }
+
+    /// After a failure to observe PostgreSQL: whether it has crashed, in which case this waits for its recovery. Unlike
+    /// a timeout or the end of one session, a crash also closes the idle connection to another database.
+    pub async fn recover_from_crash(&self) -> Result<bool> {
+        assert_eq!(self.server.dialect, Dialect::Postgres, "only the reference server may crash");
+        let closed = async {
+            while !self.admin.is_closed() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        if timeout(CRASH_TIMEOUT, closed).await.is_err() {
+            return Ok(false);
+        }
+
+        let recovered = async {
+            while connect(self.server.ports[0]).await.is_err() {
+                sleep(POLL_INTERVAL).await;
+            }
+            Ok(true)
+        };
+        bounded(recovered).await.context("PostgreSQL has not recovered from a crash")
+    }
+
     pub fn session_count(&self) -> usize {
         self.sessions.len()
     }
@@ -136,13 +185,19 @@ impl Database {
     }
 
     async fn run(&mut self, step: &Step) -> Result<Vec<(String, Answer)>> {
+        self.steps_begun += 1;
         if step.sql.trim() == "\\check" {
             return Ok(vec![("check".to_owned(), self.check_tables().await?)]);
         }
 
         let mut results = Vec::new();
         let text = self.server.dialect.apply(&step.sql);
-        for (index, turn) in turn::split(&text).into_iter().map(Turn::parse).enumerate() {
+        let turns = turn::split(&text);
+        for (index, turn) in turns.iter().copied().map(Turn::parse).enumerate() {
+            // This turn could see the gap that an earlier one has left.
+            if self.sessions[0].has_failed {
+                self.read_sequences(index).await?;
+            }
             self.take_turn(&turn).await?;
             if turn.waiting == Waiting::Compared {
                 let line = if self.sessions[turn.session].is_busy() { "waits" } else { "does not wait" };
@@ -155,12 +210,30 @@ impl Database {
             let labels = (1..).map(|statement| format!("session {number}, statement {statement}"));
             results.extend(labels.zip(session.answers.drain(..)));
         }
+        self.read_sequences(turns.len()).await?;
+
         if let Some((changes, order)) = self.changes.as_ref().zip(self.server.changes) {
             // Concurrent transactions are sent in the order of their timestamps, not of their COMMIT statements.
-            let order = if turn::split(&text).len() > 1 { RowOrder::Unspecified } else { order };
+            let order = if turns.len() > 1 { RowOrder::Unspecified } else { order };
             results.push(("changes".to_owned(), changes.take(order).await?));
         }
         Ok(results)
+    }
+
+    /// Does nothing while the first session cannot run a query, or could wait for another session's locks.
+    async fn read_sequences(&mut self, turns_begun: usize) -> Result<()> {
+        let (Some(sequences), [first, others @ ..]) = (&mut self.sequences, self.sessions.as_mut_slice()) else {
+            return Ok(());
+        };
+        if !first.accepts_queries() || others.iter().any(|other| other.is_busy() || other.is_idle_in_transaction()) {
+            return Ok(());
+        }
+
+        let moment = (self.steps_begun, turns_begun);
+        match self.server.dialect {
+            Dialect::Meridian => sequences.record(first, moment).await,
+            Dialect::Postgres => sequences.catch_up(first, moment).await,
+        }
     }
 
     async fn session(&mut self, index: usize) -> Result<&mut Session> {
@@ -249,10 +322,6 @@ fn sorted<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut lines = Vec::from_iter(lines.map(str::to_owned));
     lines.sort();
     lines
-}
-
-fn rows(lines: &[String]) -> impl Iterator<Item = &str> {
-    lines.iter().filter_map(|line| line.strip_prefix("row [")?.strip_suffix(']'))
 }
 
 async fn execute(client: &Client, sql: &str) -> Result<()> {

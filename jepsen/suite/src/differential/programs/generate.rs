@@ -22,9 +22,15 @@ pub(crate) enum Version {
     Postgres18,
 }
 
-/// Expands the rule `program`. The variable `ordered` tells the grammar whether row order must be specified, and `pg18`
-/// whether it may use the SQL of PostgreSQL 16 to 18.
-pub(super) fn generate(grammar: &Grammar, seed: u64, order: RowOrder, version: Version) -> Result<Vec<Step>> {
+/// Expands the rule `program`. The variable `ordered` tells the grammar whether row order must be specified, `pg18`
+/// whether it may use the SQL of PostgreSQL 16 to 18, and `published` whether pgoutput messages are compared.
+pub(super) fn generate(
+    grammar: &Grammar,
+    seed: u64,
+    order: RowOrder,
+    version: Version,
+    is_published: bool,
+) -> Result<Vec<Step>> {
     let mut generator = Generator {
         grammar,
         random: Random::from_seed(seed),
@@ -37,6 +43,9 @@ pub(super) fn generate(grammar: &Grammar, seed: u64, order: RowOrder, version: V
     }
     if version == Version::Postgres18 {
         generator.variables.push(("pg18", "on".to_owned()));
+    }
+    if is_published {
+        generator.variables.push(("published", "on".to_owned()));
     }
 
     generator.expand_reference("program", 0)?;

@@ -6,6 +6,7 @@ use std::fmt;
 use anyhow::{Result, bail};
 
 const IN_FAILED_TRANSACTION: &str = "25P02";
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const SERIALIZATION_FAILURE: &str = "40001";
 
 /// Prefixes of the SQLSTATEs that depend on a row: data errors, constraints, policies, check options and `RAISE`.
@@ -45,6 +46,12 @@ pub(crate) struct Difference {
     pub actual: Outcome,
 }
 
+impl Failure {
+    pub fn is_denial(&self) -> bool {
+        self.state == INSUFFICIENT_PRIVILEGE
+    }
+}
+
 impl Outcome {
     /// The SQLSTATEs of the step and of reading the tables.
     pub fn states(&self) -> BTreeSet<&str> {
@@ -53,6 +60,11 @@ impl Outcome {
 
     pub fn parts(&self) -> impl Iterator<Item = (&str, &Answer)> {
         self.results.iter().map(|(label, answer)| (label.as_str(), answer)).chain([("tables", &self.tables)])
+    }
+
+    /// Whether the server did not answer, or reported an internal error.
+    pub fn is_broken(&self) -> bool {
+        self.states().iter().any(|state| state.is_empty() || state.starts_with("XX"))
     }
 
     /// Whether `other` has the same answer under each of this outcome's labels.

@@ -28,6 +28,7 @@ const PROGRAMS_FOR_ALL_KINDS: usize = 100;
 pub(super) struct Coverage {
     programs: usize,
     steps: usize,
+    postgres_crashes: usize,
     calls: BTreeSet<Call>,
 }
 
@@ -36,6 +37,16 @@ pub(super) struct Call {
     function: String,
     author: String,
     runner: String,
+}
+
+#[derive(PartialEq)]
+enum Verdict {
+    Passed,
+    Failed(Finding),
+    /// Meridian has passed the steps before this one, and answered this one.
+    PostgresCrashed {
+        index: usize,
+    },
 }
 
 /// The first step at which Meridian is at fault.
@@ -74,47 +85,68 @@ pub(super) async fn compare(
     max_replays: usize,
     coverage: &mut Coverage,
 ) -> Result<Option<String>> {
-    let Some(Finding { index, description }) = run(servers, &steps, coverage).await? else {
-        ensure!(!coverage.calls.is_empty(), "Meridian has logged no call");
-        let kinds = coverage.kinds();
-        ensure!(
-            coverage.programs < PROGRAMS_FOR_ALL_KINDS || kinds.len() >= CALLED_KINDS,
-            "only {kinds:?} were called"
-        );
-        return Ok(None);
+    let Finding { index, description } = match run(servers, &steps, coverage).await? {
+        Verdict::Failed(finding) => finding,
+        Verdict::PostgresCrashed { index } => {
+            coverage.postgres_crashes += 1;
+            print!("{}", step::crash_report(name, &steps, index));
+            return Ok(None);
+        }
+        Verdict::Passed => {
+            ensure!(!coverage.calls.is_empty(), "Meridian has logged no call");
+            let kinds = coverage.kinds();
+            ensure!(
+                coverage.programs < PROGRAMS_FOR_ALL_KINDS || kinds.len() >= CALLED_KINDS,
+                "only {kinds:?} were called"
+            );
+            return Ok(None);
+        }
     };
     steps.truncate(index + 1);
 
     // A candidate without the log fails to run.
     let still_fails = async |candidate: &[Step]| {
-        let found = run(servers, candidate, &mut Coverage::default()).await.unwrap_or_default();
-        anyhow::Ok(found == Some(Finding { index: candidate.len() - 1, description: description.clone() }))
+        let found = run(servers, candidate, &mut Coverage::default()).await.ok();
+        anyhow::Ok(
+            found == Some(Verdict::Failed(Finding { index: candidate.len() - 1, description: description.clone() })),
+        )
     };
     shrink(&mut steps, max_replays, still_fails).await?;
     Ok(Some(format!("-- {name} fails at step {}\n{}-- {description}\n", index + 1, step::script(&steps))))
 }
 
-async fn run([meridian, postgres]: [&Server; 2], steps: &[Step], coverage: &mut Coverage) -> Result<Option<Finding>> {
+async fn run([meridian, postgres]: [&Server; 2], steps: &[Step], coverage: &mut Coverage) -> Result<Verdict> {
     let (mut meridian, mut postgres) = tokio::try_join!(meridian.create_database(), postgres.create_database())?;
     coverage.programs += 1;
 
     for (index, step) in steps.iter().enumerate() {
-        let ((actual, calls), (expected, allowed)) =
-            tokio::try_join!(observe(&mut meridian, step), observe(&mut postgres, step))?;
+        let (actual, expected) = tokio::join!(observe(&mut meridian, step), observe(&mut postgres, step));
+        let is_unanswered = expected.as_ref().map_or(true, |(outcome, _)| outcome.states().contains(""));
+        let has_crashed = is_unanswered && postgres.recover_from_crash().await?;
+
+        let (actual, calls) = actual?;
+        if has_crashed && actual.is_broken() {
+            let description = format!("errors on Meridian: {:?}; PostgreSQL crashed", errors(&actual));
+            return Ok(Verdict::Failed(Finding { index, description }));
+        }
+        if has_crashed {
+            return Ok(Verdict::PostgresCrashed { index });
+        }
+        let (expected, allowed) = expected?;
         coverage.steps += 1;
 
         if let Some(Call { function, runner, .. }) = calls.iter().find(|call| call.exceeds(&allowed)) {
             let description = format!("the function \"{function}\" runs as {runner} only on Meridian");
-            return Ok(Some(Finding { index, description }));
+            return Ok(Verdict::Failed(Finding { index, description }));
         }
         if actual.states() != expected.states() {
             let description =
                 format!("errors on Meridian: {:?}; on PostgreSQL: {:?}", errors(&actual), errors(&expected));
-            return Ok(Some(Finding { index, description }));
+            return Ok(Verdict::Failed(Finding { index, description }));
         }
         coverage.calls.extend(calls);
     }
-    Ok(None)
+    Ok(Verdict::Passed)
 }
 
 async fn observe(database: &mut Database, step: &Step) -> Result<(Outcome, Vec<Call>)> {
@@ -130,11 +162,11 @@ fn errors(outcome: &Outcome) -> Vec<String> {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Coverage { programs, steps, calls } = self;
+        let Coverage { programs, steps, postgres_crashes, calls } = self;
         let functions = self.kinds().len();
         write!(
             formatter,
-            "{programs} programs, {steps} steps: {functions} kinds of function, {} with their roles",
+            "{programs} programs, {steps} steps: {functions} kinds of function, {} with their roles; {postgres_crashes} crashes of PostgreSQL",
             calls.len()
         )
     }

@@ -19,6 +19,9 @@ pub(super) struct Session {
     /// Requests whose ReadyForQuery has not arrived.
     unanswered: usize,
     is_in_transaction: bool,
+    is_in_failed_transaction: bool,
+    /// Set by an error, until the caller clears it.
+    pub has_failed: bool,
     /// The lines of the running statement.
     lines: Vec<String>,
     /// One for each statement that has ended, until the caller takes them.
@@ -39,6 +42,8 @@ impl Session {
             input: BytesMut::new(),
             unanswered: 1,
             is_in_transaction: false,
+            is_in_failed_transaction: false,
+            has_failed: false,
             lines: Vec::new(),
             answers: Vec::new(),
             pid: 0,
@@ -53,6 +58,11 @@ impl Session {
 
     pub fn is_idle_in_transaction(&self) -> bool {
         !self.is_busy() && self.is_in_transaction
+    }
+
+    /// Whether a query would run at once, instead of waiting for an earlier one or failing with 25P02.
+    pub fn accepts_queries(&self) -> bool {
+        !self.is_busy() && !self.is_in_failed_transaction
     }
 
     /// Runs one statement. REQUIRES: the session is not busy.
@@ -116,6 +126,7 @@ impl Session {
             Message::EmptyQueryResponse => self.answers.push(Ok(Vec::new())),
             Message::ErrorResponse(body) => {
                 self.lines.clear();
+                self.has_failed = true;
                 let detail = field(&body, b'D').map(|detail| format!(": {}", detail.replace('\n', " ")));
                 let message = field(&body, b'M')? + detail.as_deref().unwrap_or_default();
                 self.answers.push(Err(Failure { state: field(&body, b'C')?, message }));
@@ -123,11 +134,17 @@ impl Session {
             Message::ReadyForQuery(body) => {
                 self.unanswered -= 1;
                 self.is_in_transaction = body.status() != b'I';
+                self.is_in_failed_transaction = body.status() == b'E';
             }
             _ => {}
         }
         Ok(())
     }
+}
+
+/// The rows among the lines of an answer.
+pub(super) fn rows(lines: &[String]) -> impl Iterator<Item = &str> {
+    lines.iter().filter_map(|line| line.strip_prefix("row [")?.strip_suffix(']'))
 }
 
 /// Reduces the result of a BATCH statement, which describes its job, to that of the plain statement.

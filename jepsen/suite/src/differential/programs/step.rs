@@ -31,6 +31,15 @@ pub(super) fn script(steps: &[Step]) -> String {
     steps.iter().map(|step| format!("{};\n", turn::split(&step.sql).join("\n  "))).collect()
 }
 
+/// Names the step at which the reference server has crashed.
+pub(super) fn crash_report(name: &str, steps: &[Step], index: usize) -> String {
+    format!(
+        "-- PostgreSQL crashed at step {} of {name}, which ends there\n{}",
+        index + 1,
+        script(&steps[index..=index])
+    )
+}
+
 /// The steps of a printed script.
 pub(super) fn parse_script(script: &str) -> Vec<Step> {
     let lines = script.lines().filter(|line| !line.starts_with("--"));

@@ -1,11 +1,12 @@
 use futures::executor::block_on;
 
 use super::outcome::{Answer, Failure, Outcome};
+use super::sequences::Position;
 use super::turn::{Batch, Request, Turn, Waiting};
 use super::*;
 
 fn expand(grammar: &str) -> Result<Vec<Step>> {
-    generate(&Grammar::parse(grammar)?, 1, RowOrder::Specified, Version::Postgres15)
+    generate(&Grammar::parse(grammar)?, 1, RowOrder::Specified, Version::Postgres15, false)
 }
 
 fn text(grammar: &str) -> String {
@@ -14,7 +15,7 @@ fn text(grammar: &str) -> String {
 
 fn many_programs(version: Version) -> String {
     let grammar = load_grammar(None).unwrap();
-    (0..100).map(|seed| step::script(&generate(&grammar, seed, row_order(seed), version).unwrap())).collect()
+    (0..100).map(|seed| step::script(&generate(&grammar, seed, row_order(seed), version, false).unwrap())).collect()
 }
 
 fn rows(lines: &[&str]) -> Answer {
@@ -27,7 +28,7 @@ fn failure(state: &str) -> Answer {
 
 #[test]
 fn a_seed_determines_its_program() {
-    let program = |seed| script(None, seed, Version::Postgres15).unwrap();
+    let program = |seed| script(None, seed, Version::Postgres15, false).unwrap();
     assert_eq!(program(7), program(7));
     assert_ne!(program(7), program(9));
 }
@@ -54,6 +55,47 @@ fn only_programs_for_version_18_use_its_sql() {
         assert!(newer.contains(feature), "no program has {feature}");
         assert!(!older.contains(feature), "a program for version 15 has {feature}");
     }
+}
+
+#[test]
+fn no_published_write_can_pass_a_change_of_columns() {
+    let grammar = load_grammar(None).unwrap();
+    let is_passed = |step: &Step| {
+        let turns = turn::split(&step.sql);
+        let changes_columns = |turn: &&str| {
+            let is_single =
+                |action: &str| turn.contains(action) && turn.matches(',').count() == action.matches(',').count();
+            turn.contains("? ALTER TABLE accounts")
+                && ["ALTER n TYPE", "extra, ADD extra int DEFAULT"].into_iter().any(is_single)
+        };
+        turns.iter().position(changes_columns).is_some_and(|index| turns.len() > index + 2)
+    };
+    let has_passed_change = |is_published| {
+        let program = |seed| generate(&grammar, seed, row_order(seed), Version::Postgres15, is_published).unwrap();
+        (0..200).flat_map(program).any(|step| is_passed(&step))
+    };
+
+    assert!(has_passed_change(false));
+    assert!(!has_passed_change(true));
+}
+
+#[test]
+fn a_sequence_may_only_be_further_ahead_on_meridian() {
+    let extra_draws = |options: &str, states: [&str; 3]| {
+        let [start, expected, actual] = states.map(|state| Position::parse(&format!("{state} {options} s")).unwrap().1);
+        start.extra_draws(expected, actual)
+    };
+
+    let plain = "1 1 100000 false";
+    assert_eq!(extra_draws(plain, ["1 false", "1 false", "1 true"]), Some(1));
+    assert_eq!(extra_draws(plain, ["4 true", "5 true", "7 true"]), Some(2));
+    assert_eq!(extra_draws(plain, ["4 true", "5 true", "4 true"]), None);
+    assert_eq!(extra_draws(plain, ["4 true", "5 true", "5000 true"]), None);
+
+    let cycle = "3 1 40 true";
+    assert_eq!(extra_draws(cycle, ["34 true", "37 true", "4 true"]), Some(3));
+    assert_eq!(extra_draws(cycle, ["37 true", "1 true", "40 true"]), None);
+    assert_eq!(extra_draws(cycle, ["4 true", "7 true", "8 true"]), None);
 }
 
 #[test]
