@@ -92,16 +92,20 @@ def write_all():
             named |= column(theirs, f"SELECT {name}::oid FROM {table} WHERE {condition}")
     if is_newer:
         named -= listed("pg_proc")
-    all_types = "unnest(prorettype || coalesce(proallargtypes, proargtypes::oid[]))"
+    # An output parameter of the type pg_node_tree is text here.
+    parameter_types = "array_replace(proallargtypes, 194::oid, 25::oid)"
+    all_types = f"unnest(prorettype || coalesce({parameter_types}, proargtypes::oid[]))"
     tables["pg_proc"] = f"oid {among(named)} AND (SELECT bool_and(one {types}) FROM {all_types} one)"
     if not is_newer:
         tables["pg_amproc"] = f"amprocfamily {families} AND amproc IN (SELECT oid FROM pg_proc WHERE {tables['pg_proc']})"
     other = {"prosupport": "0", "prosrc": "proname", "proacl": "NULL", "prosqlbody": "NULL", "proargdefaults": "pg_get_expr(proargdefaults, 0)"}
+    other["proallargtypes"] = parameter_types
     other |= {name: f"CASE WHEN {name} {known} THEN {name} ELSE 0 END" for name in ("oprcom", "oprnegate")}
     for table, condition in tables.items():
         shown = (other.get(name, f"{name}::oid" if ty == "regproc" else name) for name, ty in columns_of(table))
         write(table, f"SELECT {', '.join(shown)} FROM {table} WHERE {condition}")
-    write("function_signatures", f"SELECT oid, pg_get_function_result(oid), pg_get_function_arguments(oid) FROM pg_proc WHERE {tables['pg_proc']}")
+    parameters = "replace(pg_get_function_arguments(oid), 'pg_node_tree', 'text')"
+    write("function_signatures", f"SELECT oid, pg_get_function_result(oid), {parameters} FROM pg_proc WHERE {tables['pg_proc']}")
 
 
 if sys.argv[1:]:
