@@ -69,8 +69,11 @@ impl Cluster {
     /// Runs a command that connects to a node's RPC port.
     pub(super) async fn administer(&self, asked: usize, arguments: &[&str]) -> Result<String> {
         let ports = self.nodes[asked].ports();
-        let (host, security) = (format!("--host={}:{}", ports.host, ports.rpc), self.config.security_flag());
-        self.config.meridian(&[arguments, &[&host, &security]].concat()).await
+        let host = format!("--host={}:{}", ports.host, ports.rpc);
+        // Commands default to no TLS, and those of release 0.2 have no flag for that.
+        let security = self.config.is_secure.then(|| self.config.security_flag());
+        let flags = Vec::from_iter([&host].into_iter().chain(&security).map(String::as_str));
+        self.config.meridian(&[arguments, &flags].concat()).await
     }
 
     /// Decommissions a live node, waits for its process to end, and starts a new node in its place.
