@@ -35,7 +35,7 @@ use crate::version::{ClusterVersion, Feature, FeatureGated};
 use crate::zone::Zone;
 
 /// How long to wait for one node's word on how large its replica is.
-const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Of how many ranges that is asked at a time.
 const MEASURED_AT_ONCE: usize = 256;
@@ -296,13 +296,13 @@ impl Shared {
 
     /// What a range's leaseholder, or else any of its replicas, says of its size; and its leader, which need not be the leaseholder,
     /// of the voters that answer.
-    pub(super) async fn measure_range(&self, descriptor: RangeDescriptor) -> RangeInfo {
+    pub(super) async fn measure_range(&self, descriptor: RangeDescriptor, timeout: Duration) -> RangeInfo {
         let believed = self.router.believed_leaseholder(&descriptor.start).map(|(node, _)| node);
         let mut nodes: Vec<u64> = descriptor.replicas.iter().map(|replica| replica.node_id).collect();
         nodes.sort_by_key(|node| (believed != Some(*node), !self.registry.is_live(*node), *node));
         let mut found: Option<RangeInfo> = None;
         for node in nodes {
-            if let Some(measured) = self.measure_at(node, descriptor.range_id).await
+            if let Some(measured) = self.measure_at(node, descriptor.range_id, timeout).await
                 && let Some(newest) = measured.descriptor
             {
                 let leaseholder = (measured.leaseholder != 0).then_some(measured.leaseholder);
@@ -344,13 +344,13 @@ impl Shared {
         })
     }
 
-    pub(super) async fn measure_at(&self, node: u64, range_id: u64) -> Option<Measured> {
+    pub(super) async fn measure_at(&self, node: u64, range_id: u64, timeout: Duration) -> Option<Measured> {
         let measure = Measure { range_id };
         if node == self.identity.node_id {
             return Some(self.measure(measure));
         }
         let body = NodeRequest::encode_kind(NodeRequestKind::Measure(measure));
-        let answer = self.transport.call(NodeId(node), Class::Kv, body, MEASURE_TIMEOUT).await.ok()?;
+        let answer = self.transport.call(NodeId(node), Class::Kv, body, timeout).await.ok()?;
         match NodeAnswer::decode(answer).ok()?.kind {
             Some(NodeAnswerKind::Measured(measured)) => Some(measured),
             _ => None,
@@ -364,7 +364,7 @@ impl Shared {
         let mut tries = 0;
         loop {
             let descriptors = self.descriptors(&span).await?;
-            let measured = descriptors.into_iter().map(|descriptor| self.measure_range(descriptor));
+            let measured = descriptors.into_iter().map(|descriptor| self.measure_range(descriptor, MEASURE_TIMEOUT));
             let ranges: Vec<RangeInfo> = futures::stream::iter(measured).buffered(MEASURED_AT_ONCE).collect().await;
             tries += 1;
             if tries == DIRECTORY_TRIES || covers(&ranges, &span) {

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use super::admin::MEASURE_TIMEOUT;
 use super::{Shared, system_ranges};
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};
@@ -57,7 +58,7 @@ impl Shared {
         let entries =
             directory::lookup(&*self.router, keys::meta(&own.start), self.settings.liveness_interval_ms).await;
         let entry = entries.ok()?.into_iter().next()?;
-        let asked = entry.replicas.iter().map(|copy| self.measure_at(copy.node_id, entry.range_id));
+        let asked = entry.replicas.iter().map(|copy| self.measure_at(copy.node_id, entry.range_id, MEASURE_TIMEOUT));
         let answers: Vec<_> = futures::future::join_all(asked).await.into_iter().collect::<Option<_>>()?;
         let is_cold = answers.iter().all(|left| self.is_cold(left.requests, left.busy_ms));
         // The frozen range would serve nothing while it waits for a replica that lags, and then give up.

@@ -11,6 +11,7 @@ use crate::consistency::CheckStatus;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::message::{CheckRange, NodeAnswerKind, NodeRequestKind, RangeChecked};
+use crate::node::admin::MEASURE_TIMEOUT;
 use crate::node::range_info::covers;
 use crate::node::{RangeInfo, Shared};
 
@@ -71,10 +72,11 @@ impl Shared {
     /// directory does, but only the directory knows of a range that has merged or moved away.
     async fn is_outdated(&self, result: &CheckInfo, part: &Span) -> bool {
         let old = &result.descriptor;
-        let measured = self.measure_range(old.clone()).await;
-        // Only a leader's descriptor proves that the check covered all of the listed keys.
-        let is_unconfirmed = result.status == CheckStatus::Consistent && measured.leader.is_none();
-        if measured.descriptor.end != old.end || is_unconfirmed {
+        // Only a leader's descriptor proves that the check covered all of the listed keys, so a distant one is awaited.
+        let needs_proof = result.status == CheckStatus::Consistent;
+        let timeout = if needs_proof { self.answers_within() } else { MEASURE_TIMEOUT };
+        let measured = self.measure_range(old.clone(), timeout).await;
+        if measured.descriptor.end != old.end || (needs_proof && measured.leader.is_none()) {
             return true;
         }
         let is_newer = |new: &RangeDescriptor| new.generation > old.generation;
