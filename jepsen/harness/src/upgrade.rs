@@ -28,8 +28,11 @@ const HOLD_TIME: Duration = Duration::from_secs(19);
 /// How long to wait for a change of state.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The statements that need each cluster version.
-const GATED: [(u32, &[&str]); 2] = [(5, GATED_BY_5), (6, GATED_BY_6)];
+/// Cluster versions, and the statements that they refuse.
+const GATED: [(&[u32], &[&str]); 3] = [(&[4], GATED_BY_5), (&[4, 5], GATED_BY_6), (&[5], HINTS_GATED_BY_6)];
+
+/// Version 4 stores no tuning hints at all, and drops them with a warning.
+const HINTS_GATED_BY_6: &[&str] = &["CREATE TABLE compressed (body text COMPRESSION lz4)"];
 
 const GATED_BY_6: &[&str] = &[
     "SELECT pg_current_snapshot()",
@@ -75,7 +78,6 @@ const GATED_BY_6: &[&str] = &[
     "CREATE VIEW origin_id AS SELECT pg_replication_origin_oid('gated')",
     "CREATE VIEW published AS SELECT relid FROM pg_get_publication_tables('gated')",
     "CREATE VIEW subscribed AS SELECT subname FROM pg_subscription_status",
-    "CREATE TABLE compressed (body text COMPRESSION lz4)",
     "CREATE VIEW newer_path AS SELECT '[1]'::jsonb @? '$[0].integer()' AS found",
     "CREATE VIEW frozen_age AS SELECT age(datfrozenxid) FROM pg_database",
     "CREATE TABLE collations (chosen regcollation)",
@@ -254,14 +256,16 @@ impl Upgrade {
 
     async fn expect_gated(&self, old_version: &str, reason: &str) -> Result<()> {
         let client = self.cluster.connect(0).await?;
+        let mut ungated = Vec::new();
         for statement in gated_at(old_version.parse()?) {
             let result = client.batch_execute(statement).await;
             let error = result.as_ref().err().and_then(tokio_postgres::Error::as_db_error);
             let is_gated = error.is_some_and(|error| {
                 *error.code() == SqlState::FEATURE_NOT_SUPPORTED && error.message().contains(reason)
             });
-            ensure!(is_gated, "{statement}: expected 0A000 with \"{reason}\", got {result:?}");
+            ungated.extend((!is_gated).then(|| format!("{statement}: {result:?}")));
         }
+        ensure!(ungated.is_empty(), "expected 0A000 with \"{reason}\" from\n{}", ungated.join("\n"));
         Ok(())
     }
 
@@ -305,7 +309,8 @@ impl Upgrade {
 }
 
 fn gated_at(version: u32) -> Vec<&'static str> {
-    GATED.iter().filter(|(since, _)| *since > version).flat_map(|(_, statements)| *statements).copied().collect()
+    let refused = GATED.iter().filter(|(versions, _)| versions.contains(&version));
+    refused.flat_map(|(_, statements)| *statements).copied().collect()
 }
 
 async fn query(cluster: &Cluster, node: usize, sql: &str) -> Result<Vec<Vec<String>>> {
