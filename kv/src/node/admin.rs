@@ -17,8 +17,8 @@ use super::clocks::{ClockInfo, error_bound};
 use super::conformance::Conformance;
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
-use super::range_info::RangeInfo;
 use super::range_info::covers;
+use super::range_info::{MEASURE_TIMEOUT, RangeInfo};
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
 use crate::api::{
     KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange,
@@ -33,9 +33,6 @@ use crate::settings::{ClusterValues, InvalidSetting, SettingInfo, Settings};
 use crate::store::HotKey;
 use crate::version::{ClusterVersion, Feature, FeatureGated};
 use crate::zone::Zone;
-
-/// How long to wait for one node's word on how large its replica is.
-pub(super) const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Of how many ranges that is asked at a time.
 const MEASURED_AT_ONCE: usize = 256;

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::admin::MEASURE_TIMEOUT;
+use super::range_info::MEASURE_TIMEOUT;
 use super::{Shared, system_ranges};
 use crate::api::{DecideMerge, FrozenRange, KvError, RequestKind, ResponseKind};
 use crate::descriptor::{Freeze, RangeDescriptor};

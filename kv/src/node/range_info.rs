@@ -1,8 +1,13 @@
 //! The description of a range in administrative reports.
 
+use std::time::Duration;
+
 use crate::api::Span;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
+
+/// How long to wait for one node's word on how large its replica is.
+pub(super) const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// One range as the directory and its leaseholder describe it.
 #[derive(Clone, Debug, PartialEq)]

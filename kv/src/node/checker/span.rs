@@ -11,8 +11,7 @@ use crate::consistency::CheckStatus;
 use crate::descriptor::RangeDescriptor;
 use crate::keys;
 use crate::message::{CheckRange, NodeAnswerKind, NodeRequestKind, RangeChecked};
-use crate::node::admin::MEASURE_TIMEOUT;
-use crate::node::range_info::covers;
+use crate::node::range_info::{MEASURE_TIMEOUT, covers};
 use crate::node::{RangeInfo, Shared};
 
 /// How long a range that had no leader is left to elect one.
