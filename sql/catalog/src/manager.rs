@@ -34,6 +34,9 @@ pub use pins::{PinId, SnapshotReader};
 pub use publish::CatalogPeers;
 pub use statistics::AnalysisTurn;
 
+/// The pause before an aborted renewal of the lease is repeated.
+const RENEWAL_PAUSE: Duration = Duration::from_millis(20);
+
 /// How many OIDs a node takes ahead, so that a definition seldom waits for a round of consensus to get one.
 const SPARE_IDS: u32 = 64;
 
@@ -242,7 +245,17 @@ impl CatalogManager {
     /// hundreds of statements must not wait for their own.
     async fn renewal(&self) -> Result<(), SqlError> {
         let by_another = clock::wait_for(&self.renewed, || self.is_lease_good().ok()?.then_some(Ok(())));
-        select(Box::pin(by_another), Box::pin(self.look(false))).await.factor_first().0
+        select(Box::pin(by_another), Box::pin(self.own_renewal())).await.factor_first().0
+    }
+
+    /// Repeats a renewal that is aborted. Its 40001 says nothing about the transaction of the statement that waits.
+    async fn own_renewal(&self) -> Result<(), SqlError> {
+        loop {
+            match self.look(false).await {
+                Err(error) if error.code == code::SERIALIZATION_FAILURE => tokio::time::sleep(RENEWAL_PAUSE).await,
+                result => return result,
+            }
+        }
     }
 
     /// A new OID.

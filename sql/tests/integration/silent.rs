@@ -10,7 +10,7 @@ use crate::support::{Distant, counting_trips, in_runtime, nodes_behind, run, ses
 use async_methods::async_methods;
 use clock::Tasks;
 use futures::future::{join_all, try_join_all};
-use kv::api::{BatchRequest, BatchResponse, KvError, Sender};
+use kv::api::{BatchRequest, BatchResponse, KvError, RequestKind, Sender};
 use sql::{Session, SqlError, SqlNode, SqlSettings};
 use tokio::sync::watch;
 
@@ -292,5 +292,49 @@ fn statements_that_wait_for_the_catalog_lease_share_one_renewal() {
         let (answers, trips) = counting_trips(statements).await;
         answers.expect("the lease is renewed");
         assert!((1..10).contains(&trips), "{trips} round trips");
+    });
+}
+
+/// Aborts every transaction that writes, while it is told to.
+struct Aborting {
+    range: Arc<dyn Sender>,
+    aborts: watch::Receiver<bool>,
+}
+
+#[async_methods]
+impl Sender for Aborting {
+    fn supports(&self, feature: kv::version::Feature) -> bool {
+        self.range.supports(feature)
+    }
+
+    async fn send(&self, batch: BatchRequest) -> Result<BatchResponse, KvError> {
+        let writes = batch.requests.iter().any(|request| matches!(request.kind, Some(RequestKind::Put(_))));
+        if writes && *self.aborts.borrow() {
+            return Err(KvError::TxnAborted(Default::default()));
+        }
+        self.range.send(batch).await
+    }
+}
+
+#[test]
+fn an_aborted_renewal_of_the_catalog_lease_fails_no_statement() {
+    in_runtime(async {
+        tokio::time::pause();
+        let (abort, aborts) = watch::channel(false);
+        let (settings, tasks) = (SqlSettings::default(), Tasks::deterministic(tokio::runtime::Handle::current()));
+        let lease = Duration::from_millis(settings.catalog_lease_ms);
+        let between = |_, range| -> Arc<dyn Sender> { Arc::new(Aborting { range, aborts: aborts.clone() }) };
+        let node = nodes_behind(1, 43, settings, tasks.clone(), tasks, between).await.remove(0);
+        let mut reader = session(&node).await;
+        run(&mut reader, "BEGIN; SELECT 1").await.expect("begun");
+
+        abort.send_replace(true);
+        tokio::time::sleep(lease * 2).await;
+        let recover = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            abort.send_replace(false);
+        };
+        let (answer, ()) = tokio::join!(run(&mut reader, "SELECT 2"), recover);
+        answer.expect("the lease is renewed");
     });
 }
