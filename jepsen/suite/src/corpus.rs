@@ -62,13 +62,13 @@ pub async fn run_files(arguments: &CorpusArguments) -> Result<()> {
 
 pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let postgres = start_postgres(cluster, "corpus").await?;
-    let theirs = run_selected("postgresql", postgres.port(), &[], |file| !needs_postgres_18(file)).await?;
+    let theirs = run_selected("postgresql", postgres.port(), &[], |_, file| !needs_postgres_18(file)).await?;
     postgres.stop().await;
 
     let newer = match postgres18::find() {
         Some(bin) => {
             let postgres = Server::start(&bin, &cluster.config().directory.join("corpus18"), 0).await?;
-            run_selected("postgresql", postgres.port(), &[], needs_postgres_18).await?
+            run_selected("postgresql", postgres.port(), &[], |_, file| needs_postgres_18(file)).await?
         }
         None => {
             println!("SKIPPED the files pg18-*.slt on PostgreSQL: {}", postgres18::MISSING);
@@ -76,7 +76,7 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
         }
     };
 
-    let ours = run("meridian", cluster.node(1).ports().sql, &[]).await?;
+    let ours = run_selected("meridian", cluster.node(1).ports().sql, &[], |_, _| true).await?;
     Ok(format!("records pass: {theirs} on postgresql 15, {newer} on postgresql 18, {ours} on meridian"))
 }
 
@@ -84,20 +84,29 @@ pub(super) fn needs_postgres_18(file: &Path) -> bool {
     file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("pg18-"))
 }
 
-/// Runs the whole corpus on the fresh server at a loopback port, and returns the number of records that passed.
-/// `server` is its label in `onlyif` and `skipif` lines: `meridian` or `postgresql`. `disabled` are the shortcuts that
-/// are off on the server, but not in this process.
+/// Runs one of so many parts of the corpus on the fresh Meridian server at a loopback port, and returns the number of
+/// records that passed. `disabled` are the shortcuts that are off on the server, but not in this process.
 ///
 /// # Errors
 /// With every record that failed.
-pub async fn run(server: &str, port: u16, disabled: &[Shortcut]) -> Result<usize> {
-    run_selected(server, port, disabled, |_| true).await
+pub async fn run_part(port: u16, disabled: &[Shortcut], part: usize, parts: usize) -> Result<usize> {
+    run_selected("meridian", port, disabled, |number, _| number % parts == part).await
 }
 
-async fn run_selected(server: &str, port: u16, disabled: &[Shortcut], selects: fn(&Path) -> bool) -> Result<usize> {
+/// `server` is the label in `onlyif` and `skipif` lines: `meridian` or `postgresql`.
+async fn run_selected(
+    server: &str,
+    port: u16,
+    disabled: &[Shortcut],
+    selects: impl Fn(usize, &Path) -> bool,
+) -> Result<usize> {
     let mut count = 0;
     let mut failures = Vec::new();
-    for (number, file) in files_in("../sql/tests/corpus")?.iter().filter(|file| selects(file)).enumerate() {
+    let files = files_in("../sql/tests/corpus")?;
+    for (number, file) in files.iter().enumerate() {
+        if !selects(number, file) {
+            continue;
+        }
         let ran =
             run_file(server, port, disabled, &format!("corpus_{number}"), file, |error| failures.push(error)).await;
         count += ran.with_context(|| format!("{} on {server}", file.display()))?;

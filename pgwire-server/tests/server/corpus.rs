@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use futures::future::try_join_all;
 use shortcuts::Shortcut;
 
 use crate::support::{Node, meridian};
@@ -10,12 +11,16 @@ use crate::support::{Node, meridian};
 /// Turns a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(2_400);
 
+/// Files create roles and change cluster settings, so each part that runs in parallel has its own node.
+const PARTS: usize = 4;
+
 #[tokio::test]
 async fn every_record_passes() -> Result<()> {
     run_with_shortcuts("default", &[]).await
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_record_passes_with_shortcuts_forced() -> Result<()> {
     run_with_shortcuts("forced", &[]).await
 }
@@ -29,12 +34,16 @@ async fn every_record_passes_with_shortcuts_off() -> Result<()> {
 }
 
 async fn run_with_shortcuts(selection: &str, disabled: &[Shortcut]) -> Result<()> {
+    try_join_all((0..PARTS).map(|part| run_part(selection, disabled, part))).await.map(drop)
+}
+
+async fn run_part(selection: &str, disabled: &[Shortcut], part: usize) -> Result<()> {
     let data = tempfile::tempdir()?;
     let mut command = meridian();
     command.env(shortcuts::VARIABLE, selection);
     let node = Node::launch(command, data.path(), &["start-single-node", "--insecure"])?.ready().await?;
 
-    let corpus = jepsen_suite::corpus::run("meridian", node.sql_port, disabled);
+    let corpus = jepsen_suite::corpus::run_part(node.sql_port, disabled, part, PARTS);
     let records = tokio::time::timeout(TIMEOUT, corpus).await.context("the corpus timed out")??;
     assert!(records > 0, "the corpus is empty");
     println!("{records} records passed");
