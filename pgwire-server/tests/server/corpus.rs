@@ -11,7 +11,7 @@ use crate::support::{Node, meridian};
 /// Turns a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(2_400);
 
-/// Files create roles and change cluster settings, so each part that runs in parallel has its own node.
+/// Files create roles and change their defaults, so each part that runs in parallel has its own node.
 const PARTS: usize = 4;
 
 #[tokio::test]
