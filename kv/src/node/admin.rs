@@ -17,8 +17,7 @@ use super::clocks::{ClockInfo, error_bound};
 use super::conformance::Conformance;
 use super::explain::DecisionInfo;
 use super::peers::PeerHandler;
-use super::range_info::covers;
-use super::range_info::{MEASURE_TIMEOUT, RangeInfo};
+use super::range_info::{MEASURE_TIMEOUT, RangeInfo, covers};
 use super::upgrade::{PRESERVE_DOWNGRADE, Upgrade, UpgradeError, VERSION};
 use crate::api::{
     KvError, LockInfo, Put, RequestKind, ResponseKind, Span, SplitRange, TransferLease, TxnId, UnsplitRange,

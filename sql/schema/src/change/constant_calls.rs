@@ -1,4 +1,4 @@
-//! Calls the user functions of a new index that do not depend on any column, if the table has no row to call them for.
+//! Evaluates a new index's expressions and predicates that call user functions but use no column, if the table is empty.
 //!
 //! PostgreSQL folds such calls when it builds the index, and fails if they do. Here a failure is only a warning,
 //! because release 0.3 created these indexes.
