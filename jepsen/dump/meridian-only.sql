@@ -12,3 +12,10 @@ CREATE INDEX ON events (at DESC) USING HASH WITH (bucket_count = 2) WHERE origin
 ALTER TABLE events PARTITION BY RANGE (id) (PARTITION old VALUES FROM (MINVALUE) TO (0));
 ALTER TABLE events CONFIGURE ZONE USING gc.ttlseconds = 600;
 INSERT INTO events DEFAULT VALUES;
+
+-- These extensions have functions that PostgreSQL's lack, so the dump must have no privileges for those.
+CREATE SCHEMA hardened;
+CREATE EXTENSION citext SCHEMA hardened;
+CREATE EXTENSION hstore SCHEMA hardened;
+CREATE EXTENSION isn SCHEMA hardened;
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA hardened FROM PUBLIC;

@@ -18,6 +18,7 @@ pub(crate) const EXTENSION: Extension = Extension {
         MATCHING,
         OVERLOADS,
     ],
+    internal_functions: "citext_like citext_regex",
     first_oid: 15_000,
     ..Extension::new("citext", "1.6", "data type for case-insensitive character strings")
 };

@@ -30,6 +30,8 @@ pub struct Extension {
     pub(crate) other_functions: &'static str,
     /// The names of the functions that it has gained since cluster version 5. Users may have functions of those names.
     pub(crate) added_functions: &'static str,
+    /// The names of the functions behind operators and syntax that PostgreSQL's extension lacks or names differently.
+    pub(crate) internal_functions: &'static str,
     /// The OID of its first [`Member`].
     pub(crate) first_oid: u32,
 }
@@ -72,6 +74,7 @@ impl Extension {
             function_groups: &[],
             other_functions: "",
             added_functions: "",
+            internal_functions: "",
             first_oid: 0,
         }
     }
@@ -104,6 +107,12 @@ impl Extension {
     /// Whether it had a function of this name as soon as it could be installed, so that no upgrade has added that.
     pub fn came_with(&self, function: &str) -> bool {
         self.needs_version_5 && self.added_functions.split_whitespace().all(|added| added != function)
+    }
+
+    /// Whether PostgreSQL's extension may lack this function, or give it another signature. Types' I/O functions count too.
+    pub fn is_internal(&self, function: &str) -> bool {
+        self.internal_functions.split_whitespace().any(|internal| internal == function)
+            || self.types.iter().any(|own| own.io_functions.contains(&function))
     }
 
     /// Its functions and operators.

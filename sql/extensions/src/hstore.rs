@@ -24,6 +24,7 @@ pub(crate) const EXTENSION: Extension = Extension {
         CONSTRUCTORS,
         CONVERSIONS,
     ],
+    internal_functions: "hstore_subscript_assign",
     first_oid: 15_100,
     ..Extension::new("hstore", "1.8", "data type for storing sets of (key, value) pairs")
 };

@@ -208,15 +208,20 @@ fn schema_contents(ddl: &Ddl<'_>, class: ObjectClass, name: &str) -> Result<Vec<
     Ok(all)
 }
 
-/// Whether ALL FUNCTIONS skips an extension's function. Released programs compare `citext` values after such a REVOKE, as
-/// some plans can in PostgreSQL, so comparisons are skipped while they have their initial ACL.
+/// Whether ALL FUNCTIONS skips an extension's function. It skips two kinds while they have their initial ACL:
+///
+/// - Internal functions, because a dump would name them and then fail in PostgreSQL.
+/// - Comparisons, because released programs compare `citext` values after such a REVOKE, as some plans can in PostgreSQL.
 fn stays_public(ddl: &Ddl<'_>, member: &Target) -> bool {
     let Target::BuiltIn(object @ BuiltIn::Function(id)) = member else { return false };
+    let is_internal = BuiltInFunction::by_oid(*id).is_some_and(|function| {
+        function.extension.and_then(Extension::named).is_some_and(|extension| extension.is_internal(function.name))
+    });
     let mut comparisons = ["=", "<>", "<", "<=", ">", ">="].into_iter().flat_map(BuiltInFunction::named);
+    let is_strict = ddl.host.settings().settings.has_strict_privileges();
 
-    !ddl.host.settings().settings.has_strict_privileges()
-        && ddl.catalog().changed_acl(ddl.activity.database_id, object).is_none()
-        && comparisons.any(|function| function.id == *id)
+    ddl.catalog().changed_acl(ddl.activity.database_id, object).is_none()
+        && (is_internal || (!is_strict && comparisons.any(|function| function.id == *id)))
 }
 
 /// The objects of a system schema that belong to this extension, or to none.
