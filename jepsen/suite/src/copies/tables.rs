@@ -132,7 +132,7 @@ async fn drop_and_restore(server: &Server, queries: &Queries, tables: &str, coll
     let client = connect(server, DATABASE).await?;
     let mut lost = rows(&client, &queries.dependents).await?;
     // An event trigger may veto the statement, or need the table.
-    execute(&client, &format!("SET session_replication_role = replica; DROP TABLE {tables} CASCADE")).await?;
+    execute(&client, &format!("SET event_triggers = off; DROP TABLE {tables} CASCADE")).await?;
 
     // The harness's connections discard notices.
     let file = tempfile::NamedTempFile::new()?;
