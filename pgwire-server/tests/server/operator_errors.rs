@@ -36,6 +36,18 @@ async fn clients_are_refused_before_init_and_wait_right_after_it() -> Result<()>
 }
 
 #[tokio::test]
+async fn node_commands_work_right_after_init() -> Result<()> {
+    let data = TempDir::new()?;
+    let join = format!("--join=127.0.0.1:{}", free_ports::<1>()[0]);
+    let node = Node::launch(meridian(), data.path(), &["start", "--insecure", "--log=info", &join])?;
+    node.logged("waiting to join the cluster").await?;
+
+    let host = node.rpc_address();
+    run(&["init", "--host", &host]).await?;
+    run(&["node", "status", "--host", &host]).await
+}
+
+#[tokio::test]
 async fn a_differing_clock_error_is_named() -> Result<()> {
     for [ours, theirs] in [["0", "250ms"], ["250ms", "0"]] {
         let home = TempDir::new()?;
