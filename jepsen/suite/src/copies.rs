@@ -28,6 +28,7 @@ use jepsen_harness::cluster::{Cluster, ClusterConfig};
 use self::method::Method;
 use self::script::{CorpusFile, Program, Script};
 use self::trial::{TestBed, Verdict};
+use crate::corpus::{needs_postgres_18, start_postgres_18};
 use crate::differential::{files_in, gateways, start_postgres};
 
 /// Each method must copy this share of the scripts that create objects.
@@ -82,8 +83,8 @@ struct Totals {
     later_steps: usize,
 }
 
+#[derive(Default)]
 struct Campaign {
-    bed: TestBed,
     totals: BTreeMap<Method, Totals>,
     empty_scripts: usize,
     failures: Vec<String>,
@@ -95,7 +96,7 @@ struct Campaign {
 /// When a copy fails or differs, or too few copies were made.
 pub async fn run(arguments: &CopyArguments) -> Result<()> {
     if let Some(postgres_port) = arguments.postgres_port {
-        return run_on(arguments, &arguments.port, postgres_port).await;
+        return run_on(arguments, &arguments.port, postgres_port, postgres_port).await;
     }
 
     let nodes = usize::from(arguments.nodes);
@@ -104,12 +105,14 @@ pub async fn run(arguments: &CopyArguments) -> Result<()> {
     };
     crate::on_own_cluster("copies", start, async |cluster| {
         let postgres = start_postgres(cluster, "postgres").await?;
-        run_on(arguments, &gateways(cluster), postgres.port()).await
+        let newer = start_postgres_18(cluster).await?;
+        run_on(arguments, &gateways(cluster), postgres.port(), newer.as_ref().unwrap_or(&postgres).port()).await
     })
     .await
 }
 
-async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16) -> Result<()> {
+/// The server at `newer_port` rehearses the files that need PostgreSQL 18.
+async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16, newer_port: u16) -> Result<()> {
     let first_seed = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     println!("seed {first_seed}");
 
@@ -120,15 +123,17 @@ async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16)
     };
     let queries = arguments.queries.clone().unwrap_or_else(|| crate::data_path("copies"));
     let bed = TestBed::new(gateways, postgres_port, &queries, arguments.max_tables).await?;
-    let mut campaign = Campaign { bed, totals: BTreeMap::new(), empty_scripts: 0, failures: Vec::new() };
+    let newer_bed = TestBed::new(gateways, newer_port, &queries, arguments.max_tables).await?;
+    let mut campaign = Campaign::default();
 
     for path in &files {
         let random = Random::from_seed(first_seed).fork(&file_name(path));
         let selection = format!("--seed {first_seed} {}", path.display());
+        let is_newer = needs_postgres_18(path);
         // Dumps are made by pg_dump 15, which cannot express newer features.
-        let is_usable = |method: &Method| !(method.is_dump() && crate::corpus::needs_postgres_18(path));
-        let methods = Vec::from_iter(methods.iter().copied().filter(is_usable));
-        campaign.try_methods(&CorpusFile::read(path)?, &methods, &random, &selection).await?;
+        let methods = Vec::from_iter(methods.iter().copied().filter(|method| !(is_newer && method.is_dump())));
+        let bed = if is_newer { &newer_bed } else { &bed };
+        campaign.try_methods(bed, &CorpusFile::read(path)?, &methods, &random, &selection).await?;
     }
     for seed in (0..programs).map(|number| first_seed.wrapping_add(number)) {
         for method in methods {
@@ -136,7 +141,7 @@ async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16)
             let is_portable = method.is_dump() || gateways.len() < REGIONS;
             let program = Program::generate(arguments.grammar.as_deref(), seed, is_portable)?;
             let selection = format!("--seed {seed} --programs 1");
-            campaign.try_methods(&program, &[*method], &Random::from_seed(seed), &selection).await?;
+            campaign.try_methods(&bed, &program, &[*method], &Random::from_seed(seed), &selection).await?;
         }
     }
     campaign.conclude()
@@ -150,22 +155,23 @@ impl Campaign {
     /// `selection` has the arguments that select this script and seed.
     async fn try_methods<S: Script>(
         &mut self,
+        bed: &TestBed,
         script: &S,
         methods: &[Method],
         random: &Random,
         selection: &str,
     ) -> Result<()> {
-        let survey = self.bed.survey(script).await.with_context(|| format!("the survey of {selection}"))?;
+        let survey = bed.survey(script).await.with_context(|| format!("the survey of {selection}"))?;
         if survey.is_empty() {
             self.empty_scripts += 1;
-            return self.bed.clean_up(script).await;
+            return bed.clean_up(script).await;
         }
 
         for &method in methods {
-            let command = format!("jepsen copies --nodes {} --method {method} {selection}", self.bed.node_count());
+            let command = format!("jepsen copies --nodes {} --method {method} {selection}", bed.node_count());
             let random = random.fork(&method.to_string());
             let begun = Instant::now();
-            let trial = tokio::time::timeout(TRIAL_TIMEOUT, self.bed.try_method(script, &survey, method, &random));
+            let trial = tokio::time::timeout(TRIAL_TIMEOUT, bed.try_method(script, &survey, method, &random));
             let verdict = trial.await.context("the trial did not end").and_then(|verdict| verdict);
 
             let totals = self.totals.entry(method).or_default();
@@ -185,7 +191,7 @@ impl Campaign {
                 }
             }
         }
-        self.bed.clean_up(script).await
+        bed.clean_up(script).await
     }
 
     fn conclude(mut self) -> Result<()> {

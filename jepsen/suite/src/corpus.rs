@@ -65,19 +65,22 @@ pub(super) async fn check(cluster: &mut Cluster) -> Result<String> {
     let theirs = run_selected("postgresql", postgres.port(), &[], |_, file| !needs_postgres_18(file)).await?;
     postgres.stop().await;
 
-    let newer = match postgres18::find() {
-        Some(bin) => {
-            let postgres = Server::start(&bin, &cluster.config().directory.join("corpus18"), 0).await?;
-            run_selected("postgresql", postgres.port(), &[], |_, file| needs_postgres_18(file)).await?
-        }
-        None => {
-            println!("SKIPPED the files pg18-*.slt on PostgreSQL: {}", postgres18::MISSING);
-            0
-        }
+    let newer = match start_postgres_18(cluster).await? {
+        Some(postgres) => run_selected("postgresql", postgres.port(), &[], |_, file| needs_postgres_18(file)).await?,
+        None => 0,
     };
 
     let ours = run_selected("meridian", cluster.node(1).ports().sql, &[], |_, _| true).await?;
     Ok(format!("records pass: {theirs} on postgresql 15, {newer} on postgresql 18, {ours} on meridian"))
+}
+
+/// Reports a skip if PostgreSQL 18 is not installed.
+pub(super) async fn start_postgres_18(cluster: &Cluster) -> Result<Option<Server>> {
+    let Some(bin) = postgres18::find() else {
+        println!("SKIPPED the files pg18-*.slt on PostgreSQL: {}", postgres18::MISSING);
+        return Ok(None);
+    };
+    Server::start(&bin, &cluster.config().directory.join("corpus18"), 0).await.map(Some)
 }
 
 pub(super) fn needs_postgres_18(file: &Path) -> bool {
