@@ -132,7 +132,7 @@ pub(crate) fn check_sortable(value: &Datum) -> Result<(), SqlError> {
     if is_too_deep(value) { Err(depth_error("a sort or an index search")) } else { Ok(()) }
 }
 
-/// Whether a value holds jsonb that is deeper than input may be. Its key is unordered, and it has no GIN terms.
+/// Whether a value holds jsonb of more than 127 levels. Its key is unordered, and it has no GIN terms.
 fn is_too_deep(value: &Datum) -> bool {
     match value {
         Datum::Jsonb(value) => json::check_depth(value.root().depth().into()).is_err(),

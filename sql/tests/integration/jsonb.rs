@@ -72,7 +72,10 @@ fn numbers_compare_as_numerics() {
 
 #[test]
 fn stored_text_may_be_deeper_than_input() {
-    let deep = "[".repeat(300) + &"]".repeat(300);
+    let deepest = "[".repeat(5_000) + &"]".repeat(5_000);
+    assert_eq!(parse(&deepest).root().to_text(), deepest);
+
+    let deep = format!("[{deepest}]");
     assert_eq!(deep.parse::<Jsonb>().expect_err("too deep").code, "54001");
     assert_eq!(Jsonb::from_stored(deep.as_bytes()).expect("readable").root().to_text(), deep);
 }

@@ -141,9 +141,7 @@ impl JsonbBuilder {
     /// 54000 if it is too large, 54001 if it nests too deeply.
     pub fn finish(self) -> Result<Jsonb, SqlError> {
         let value = self.finish_at_any_depth()?;
-        if exact_depth(value.root()) > stack::LEVELS_MAX {
-            return Err(stack::too_deep().hint(format!("A jsonb value may nest {} levels deep.", stack::LEVELS_MAX)));
-        }
+        check_levels(exact_depth(value.root()))?;
         Ok(value)
     }
 
@@ -157,6 +155,14 @@ impl JsonbBuilder {
         }
         Ok(Jsonb(self.bytes))
     }
+}
+
+/// Input and functions share this limit, so that a dump can load whatever a table stores.
+pub(super) fn check_levels(depth: usize) -> Result<(), SqlError> {
+    if depth > stack::LEVELS_MAX {
+        return Err(stack::too_deep().hint(format!("A jsonb value may nest {} levels deep.", stack::LEVELS_MAX)));
+    }
+    Ok(())
 }
 
 /// The number of nested containers. Visits only those that are too deep for their header to say.

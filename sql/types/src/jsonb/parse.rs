@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use sql_error::SqlError;
 
+use super::builder::check_levels;
 use super::{Jsonb, JsonbBuilder, JsonbRef};
 use crate::{Numeric, json};
 
@@ -14,7 +15,7 @@ const SHORT_NUMBER_BYTES: usize = 1000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Input,
-    /// Stored values may be deeper than input, and those of earlier releases may have keys with a zero byte.
+    /// Values of earlier releases may be deeper than input, and have keys with a zero byte.
     Store,
 }
 
@@ -37,7 +38,7 @@ pub(super) fn parse(text: &str, source: Source) -> Result<Jsonb, SqlError> {
             b'[' | b'{' => {
                 depth += 1;
                 if source == Source::Input {
-                    json::check_depth(depth)?;
+                    check_levels(depth)?;
                 }
                 if *byte == b'[' { out.begin_array() } else { out.begin_object() }
             }
