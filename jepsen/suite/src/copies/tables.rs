@@ -13,6 +13,10 @@ use super::method::{SCRATCH, drop_database, new_collection};
 use crate::differential::programs::{DATABASE, Server};
 use crate::dump::run_tool;
 
+/// A cascade also drops the columns of a table's row type from other tables, which keep their OIDs. No restore returns those.
+const COLUMNS: &str =
+    "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attrelid >= 16384 AND attnum > 0 AND NOT attisdropped";
+
 /// The number of problems that `CHECK TABLE` finds after a write, or the write's error.
 type WriteOutcome = Result<usize, tokio_postgres::Error>;
 
@@ -48,12 +52,18 @@ pub(super) async fn restore_each(
 
         let place = || format!("{name}, from a backup of {targets}, in an empty database");
         let skips = restore_into_scratch(&client, family, &collection).await.with_context(place)?;
-        writes += original.compare(server, SCRATCH, &skips).await.with_context(place)?;
+        writes +=
+            original.compare(server, SCRATCH, &skips, Some(&SqlState::UNDEFINED_TABLE)).await.with_context(place)?;
         drop_database(server, SCRATCH).await?;
 
         let place = || format!("{name}, from a backup of {targets}, after it was dropped");
+        let columns = rows(&client, COLUMNS).await?;
         drop_and_restore(server, queries, lineage, &collection).await.with_context(place)?;
-        writes += original.compare(server, DATABASE, &[]).await.with_context(place)?;
+        let remaining = rows(&client, COLUMNS).await?;
+        let has_lost =
+            |column: &Vec<String>| !remaining.contains(column) && remaining.iter().any(|other| other[0] == column[0]);
+        let absent = columns.iter().any(has_lost).then_some(&SqlState::UNDEFINED_COLUMN);
+        writes += original.compare(server, DATABASE, &[], absent).await.with_context(place)?;
         done.push(name.to_owned());
     }
     Ok((2 * done.len(), writes))
@@ -71,7 +81,13 @@ impl<'a> Original<'a> {
     }
 
     /// Returns the number of writes and checks that succeeded.
-    async fn compare(&self, server: &Server, database: &str, skips: &[String]) -> Result<usize> {
+    async fn compare(
+        &self,
+        server: &Server,
+        database: &str,
+        skips: &[String],
+        absent: Option<&SqlState>,
+    ) -> Result<usize> {
         let client = connect(server, database).await?;
 
         let mut expected = self.description.clone();
@@ -86,7 +102,7 @@ impl<'a> Original<'a> {
         for (sql, before) in &self.writes {
             let after = try_write(&client, sql).await?;
             ensure!(
-                writes_agree(self.name, before, &after, is_whole, database == SCRATCH),
+                writes_agree(self.name, before, &after, is_whole, absent),
                 "with {skips:?}: {sql}\n  original: {}\n      copy: {}",
                 show(before),
                 show(&after)
@@ -164,13 +180,20 @@ async fn try_write(client: &Client, sql: &str) -> Result<WriteOutcome> {
     Ok(outcome)
 }
 
-/// `is_whole`: no default or trigger was skipped. `is_alone`: the other tables, which routines may use, are absent.
-fn writes_agree(table: &str, before: &WriteOutcome, after: &WriteOutcome, is_whole: bool, is_alone: bool) -> bool {
+/// `is_whole`: no default or trigger was skipped. `absent`: the error of a routine that uses another table or its
+/// column, if the copy lacks any.
+fn writes_agree(
+    table: &str,
+    before: &WriteOutcome,
+    after: &WriteOutcome,
+    is_whole: bool,
+    absent: Option<&SqlState>,
+) -> bool {
     let state = |error: &tokio_postgres::Error| error.code().map_or("XX000", SqlState::code).to_owned();
     match (before, after) {
         (Ok(before), Ok(after)) => after <= before,
         (_, Err(error)) if state(error).starts_with("XX") => false,
-        (_, Err(error)) if is_alone && error.code() == Some(&SqlState::UNDEFINED_TABLE) => true,
+        (_, Err(error)) if absent.is_some() && error.code() == absent => true,
         (Ok(_), Err(error)) => !is_whole && state(error).starts_with("23"),
         (Err(error), Ok(_)) => !is_whole || !violates_own_constraint(table, error),
         // Either may meet another bad row or constraint first, but the copy must lack no object or privilege.
