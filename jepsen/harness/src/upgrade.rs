@@ -63,6 +63,9 @@ const GATED_BY_6: &[&str] = &[
     "CREATE TABLE endless (span interval); INSERT INTO endless VALUES ('infinity')",
     "CREATE TABLE paths (path jsonpath[]); INSERT INTO paths VALUES (ARRAY['$.a.integer()'::jsonpath])",
     "CREATE TABLE endless_default (span interval DEFAULT '-infinity')",
+    "DO $$ BEGIN EXECUTE format('CREATE TABLE deep_default (j jsonb DEFAULT %L)', repeat('[', 128) || repeat(']', 128)); END $$",
+    "CREATE TABLE deep (j jsonb) PARTITION BY LIST (j);
+     CREATE TABLE deep_bound PARTITION OF deep FOR VALUES IN ((repeat('[', 128) || repeat(']', 128))::jsonb)",
     "CREATE TABLE spans (span interval) PARTITION BY LIST (span);
      CREATE TABLE endless_spans PARTITION OF spans FOR VALUES IN ('infinity')",
     "CREATE TYPE timed AS (span interval); CREATE VIEW endless_field AS SELECT '(infinity)'::timed AS field",

@@ -152,7 +152,7 @@ impl Catalog {
             ),
             _ => self.constant_value(constant, ty, Folding::default()),
         };
-        value.is_ok_and(|value| value.is_newer_than_postgres_15())
+        value.is_ok_and(|value| value.is_newer_than_postgres_15() || value.has_deep_jsonb())
     }
 }
 

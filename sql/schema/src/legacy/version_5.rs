@@ -20,6 +20,7 @@ use crate::context::{Ddl, NEW_BUILT_INS};
 const VERSION_5_TYPES: Feature = Feature::catalog_v5("a stored object that uses this data type");
 const VERSION_6_TYPES: Feature = Feature::v6("a stored object that uses regoper or regcollation");
 const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this JSON path");
+const DEEP_JSONB: Feature = Feature::v6("jsonb of more than 127 levels in a stored definition");
 const NEW_ROLES: Feature = Feature::v6("using this predefined role");
 pub(crate) const FIELD_NAMES: Feature = Feature::v6("the declared field names of an aliased row");
 
@@ -58,6 +59,9 @@ impl Ddl<'_> {
 
     /// Refuses to put a computed value into a descriptor if nodes of version 5 would misread it.
     pub(crate) fn check_storable(&self, value: &Datum) -> Result<(), SqlError> {
+        if value.has_deep_jsonb() {
+            self.node.cluster.require(DEEP_JSONB)?;
+        }
         if value.is_newer_than_postgres_15() { self.node.cluster.require(NEWER_VALUES) } else { Ok(()) }
     }
 
