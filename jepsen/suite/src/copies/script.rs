@@ -77,8 +77,10 @@ impl Script for CorpusFile {
 
     fn shared_steps(&self) -> usize {
         let first_unshared = self.records.iter().position(|record| match record {
-            Record::Statement { conditions, expected, .. } => {
-                !conditions.is_empty() && !matches!(expected, StatementExpect::Error(_))
+            Record::Statement { conditions, expected, sql, .. } => {
+                // A transaction ID means nothing to the other server.
+                let is_unshared = !conditions.is_empty() || sql.contains("default pg_current_xact_id()");
+                is_unshared && !matches!(expected, StatementExpect::Error(_))
             }
             _ => false,
         });

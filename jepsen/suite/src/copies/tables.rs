@@ -14,8 +14,8 @@ use crate::differential::programs::{DATABASE, Server};
 use crate::dump::run_tool;
 
 /// A cascade also drops the columns of a table's row type from other tables, which keep their OIDs. No restore returns those.
-const COLUMNS: &str =
-    "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attrelid >= 16384 AND attnum > 0 AND NOT attisdropped";
+const COLUMNS: &str = "SELECT attrelid, attnum FROM pg_catalog.pg_attribute
+    WHERE attrelid >= 16384 AND atttypid >= 16384 AND attnum > 0 AND NOT attisdropped";
 
 /// The number of problems that `CHECK TABLE` finds after a write, or the write's error.
 type WriteOutcome = Result<usize, tokio_postgres::Error>;
@@ -60,8 +60,8 @@ pub(super) async fn restore_each(
         let columns = rows(&client, COLUMNS).await?;
         drop_and_restore(server, queries, lineage, &collection).await.with_context(place)?;
         let remaining = rows(&client, COLUMNS).await?;
-        let has_lost =
-            |column: &Vec<String>| !remaining.contains(column) && remaining.iter().any(|other| other[0] == column[0]);
+        let relations = column(&client, "SELECT oid FROM pg_catalog.pg_class").await?;
+        let has_lost = |column: &Vec<String>| !remaining.contains(column) && relations.contains(&column[0]);
         let absent = columns.iter().any(has_lost).then_some(&SqlState::UNDEFINED_COLUMN);
         writes += original.compare(server, DATABASE, &[], absent).await.with_context(place)?;
         done.push(name.to_owned());
