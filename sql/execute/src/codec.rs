@@ -19,7 +19,7 @@ use sql_catalog::{Hierarchy, IndexColumn, IndexDescriptor, IndexKind, Table};
 use sql_context::interrupt::guarded;
 use sql_error::{SqlError, checkpoint, code};
 use sql_storage::{KeyColumn, Term, encode_key, ordered_term};
-use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type, json};
+use sql_types::{Datum, JsonbForm, Numeric, PgType, format_type};
 
 /// What a key may take in the engine, whose keys end at 65,535 bytes: the rest is for what else is kept by key, such as a range's place in
 /// the directory, the record of a transaction, a version's timestamp.
@@ -116,11 +116,11 @@ pub fn check_size(key: &[u8], table: &Table, index: &IndexDescriptor) -> Result<
         .constraint(name))
 }
 
-/// Fails with 54001 if a new row has [too deep](is_too_deep) a value for an index. Old rows are not checked, so that
-/// those of earlier releases can be deleted.
+/// Fails with 54001 if a new row has [too deep](Datum::has_deep_jsonb) a value for an index. Old rows are not checked,
+/// so that those of earlier releases can be deleted.
 pub fn check_indexable(table: &Table, index: &IndexDescriptor, row: &[Datum]) -> Result<(), SqlError> {
     let mut positions = index.columns.iter().filter_map(|part| table.position_of_id(part.column_id));
-    if positions.any(|at| is_too_deep(&row[at])) && is_indexed(table, index, row) {
+    if positions.any(|at| row[at].has_deep_jsonb()) && is_indexed(table, index, row) {
         return Err(depth_error(&format!("index \"{}\"", index.name)));
     }
     Ok(())
@@ -129,16 +129,7 @@ pub fn check_indexable(table: &Table, index: &IndexDescriptor, row: &[Datum]) ->
 /// Fails with 54001 if a value's key would sort wrongly.
 #[inline]
 pub(crate) fn check_sortable(value: &Datum) -> Result<(), SqlError> {
-    if is_too_deep(value) { Err(depth_error("a sort or an index search")) } else { Ok(()) }
-}
-
-/// Whether a value holds jsonb of more than 127 levels. Its key is unordered, and it has no GIN terms.
-fn is_too_deep(value: &Datum) -> bool {
-    match value {
-        Datum::Jsonb(value) => json::check_depth(value.root().depth().into()).is_err(),
-        Datum::Record(record) => record.values.iter().any(is_too_deep),
-        other => other.elements().iter().any(is_too_deep),
-    }
+    if value.has_deep_jsonb() { Err(depth_error("a sort or an index search")) } else { Ok(()) }
 }
 
 fn depth_error(purpose: &str) -> SqlError {

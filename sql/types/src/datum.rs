@@ -15,7 +15,7 @@ pub use special::{Special, TimeTz};
 
 use sql_error::checkpoint;
 
-use super::{Field, Jsonb, Network, Numeric, PgType, UserKind};
+use super::{Field, Jsonb, Network, Numeric, PgType, UserKind, json};
 
 /// One SQL value. Its meaning where variants are shared (text and varchar, oid and regclass) is its [`PgType`]'s.
 ///
@@ -137,6 +137,18 @@ impl Datum {
             }
             Datum::Numeric(Numeric::Finite { unscaled, .. }) => (unscaled.bits() / 8) as usize,
             _ => 0,
+        }
+    }
+
+    /// Whether it is or contains jsonb of more than 127 levels. Such a value has an unordered key and no GIN terms, and
+    /// release 0.3 cannot read it from text, which is how descriptors store constants.
+    pub fn has_deep_jsonb(&self) -> bool {
+        match self {
+            Datum::Jsonb(value) => json::check_depth(value.root().depth().into()).is_err(),
+            Datum::Array(array) => array.values.iter().any(Datum::has_deep_jsonb),
+            Datum::Record(record) => record.values.iter().any(Datum::has_deep_jsonb),
+            Datum::Range(range) => range.cuts().filter_map(Cut::value).any(Datum::has_deep_jsonb),
+            _ => false,
         }
     }
 

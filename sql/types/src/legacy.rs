@@ -2,7 +2,7 @@
 //!
 //! The first can be deleted when the oldest supported cluster version is 5, and the second when it is 6.
 
-use crate::{Cut, Datum, PgType, Special, json};
+use crate::{Cut, Datum, PgType, Special};
 
 impl PgType {
     /// Whether this is a base type, or an array of one, that nodes of cluster version 4 cannot decode.
@@ -29,17 +29,6 @@ impl Datum {
             Datum::Array(array) => array.values.iter().any(Datum::is_newer_than_postgres_15),
             Datum::Record(record) => record.values.iter().any(Datum::is_newer_than_postgres_15),
             Datum::Range(range) => range.cuts().filter_map(Cut::value).any(Datum::is_newer_than_postgres_15),
-            _ => false,
-        }
-    }
-
-    /// Whether it is or contains jsonb that release 0.3 reads from a row, but not from text, as descriptors store it.
-    pub fn has_deep_jsonb(&self) -> bool {
-        match self {
-            Datum::Jsonb(value) => json::check_depth(value.root().depth().into()).is_err(),
-            Datum::Array(array) => array.values.iter().any(Datum::has_deep_jsonb),
-            Datum::Record(record) => record.values.iter().any(Datum::has_deep_jsonb),
-            Datum::Range(range) => range.cuts().filter_map(Cut::value).any(Datum::has_deep_jsonb),
             _ => false,
         }
     }
