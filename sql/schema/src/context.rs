@@ -20,7 +20,7 @@ use crate::host::Host;
 use crate::state::DdlState;
 
 /// Older nodes could not evaluate the definition.
-pub(crate) const NEW_BUILT_INS: Feature = Feature::v6("storing this call of a function or operator");
+pub(crate) const NEW_BUILT_INS: Feature = Feature::v6("storing this function call, operator or constant");
 
 /// PostgreSQL's command tag, such as `CREATE TABLE`.
 pub(crate) type CommandTag = String;
