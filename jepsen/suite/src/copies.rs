@@ -96,7 +96,7 @@ struct Campaign {
 /// When a copy fails or differs, or too few copies were made.
 pub async fn run(arguments: &CopyArguments) -> Result<()> {
     if let Some(postgres_port) = arguments.postgres_port {
-        return run_on(arguments, &arguments.port, postgres_port, postgres_port).await;
+        return run_on(arguments, &arguments.port, postgres_port, Some(postgres_port)).await;
     }
 
     let nodes = usize::from(arguments.nodes);
@@ -106,13 +106,24 @@ pub async fn run(arguments: &CopyArguments) -> Result<()> {
     crate::on_own_cluster("copies", start, async |cluster| {
         let postgres = start_postgres(cluster, "postgres").await?;
         let newer = start_postgres_18(cluster).await?;
-        run_on(arguments, &gateways(cluster), postgres.port(), newer.as_ref().unwrap_or(&postgres).port()).await
+        run_on(
+            arguments,
+            &gateways(cluster),
+            postgres.port(),
+            newer.as_ref().map(jepsen_harness::postgres::Server::port),
+        )
+        .await
     })
     .await
 }
 
-/// The server at `newer_port` rehearses the files that need PostgreSQL 18.
-async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16, newer_port: u16) -> Result<()> {
+/// The server at `newer_port` rehearses the files that need PostgreSQL 18. Without one, they are left out.
+async fn run_on(
+    arguments: &CopyArguments,
+    gateways: &[u16],
+    postgres_port: u16,
+    newer_port: Option<u16>,
+) -> Result<()> {
     let first_seed = arguments.seed.unwrap_or_else(|| Random::from_entropy().range(0, 1 << 32));
     println!("seed {first_seed}");
 
@@ -123,10 +134,10 @@ async fn run_on(arguments: &CopyArguments, gateways: &[u16], postgres_port: u16,
     };
     let queries = arguments.queries.clone().unwrap_or_else(|| crate::data_path("copies"));
     let bed = TestBed::new(gateways, postgres_port, &queries, arguments.max_tables).await?;
-    let newer_bed = TestBed::new(gateways, newer_port, &queries, arguments.max_tables).await?;
+    let newer_bed = TestBed::new(gateways, newer_port.unwrap_or(postgres_port), &queries, arguments.max_tables).await?;
     let mut campaign = Campaign::default();
 
-    for path in &files {
+    for path in files.iter().filter(|path| newer_port.is_some() || !needs_postgres_18(path)) {
         let random = Random::from_seed(first_seed).fork(&file_name(path));
         let selection = format!("--seed {first_seed} {}", path.display());
         let is_newer = needs_postgres_18(path);

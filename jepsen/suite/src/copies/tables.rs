@@ -14,8 +14,26 @@ use crate::differential::programs::{DATABASE, Server};
 use crate::dump::run_tool;
 
 /// A cascade also drops the columns of a table's row type from other tables, which keep their OIDs. No restore returns those.
-const COLUMNS: &str = "SELECT attrelid, attnum FROM pg_catalog.pg_attribute
+const COLUMNS: &str = "SELECT attrelid, attnum, attname FROM pg_catalog.pg_attribute
     WHERE attrelid >= 16384 AND atttypid >= 16384 AND attnum > 0 AND NOT attisdropped";
+
+/// What a copy rightly lacks. A routine that uses it fails.
+enum Absent {
+    OtherTables,
+    Columns(Vec<String>),
+}
+
+impl Absent {
+    fn explains(&self, error: &tokio_postgres::Error) -> bool {
+        error.as_db_error().is_some_and(|error| match self {
+            Self::OtherTables => *error.code() == SqlState::UNDEFINED_TABLE,
+            Self::Columns(names) => {
+                let mut words = error.message().split(['"', '.', ' ']);
+                *error.code() == SqlState::UNDEFINED_COLUMN && words.any(|word| names.iter().any(|name| name == word))
+            }
+        })
+    }
+}
 
 /// The number of problems that `CHECK TABLE` finds after a write, or the write's error.
 type WriteOutcome = Result<usize, tokio_postgres::Error>;
@@ -52,8 +70,7 @@ pub(super) async fn restore_each(
 
         let place = || format!("{name}, from a backup of {targets}, in an empty database");
         let skips = restore_into_scratch(&client, family, &collection).await.with_context(place)?;
-        writes +=
-            original.compare(server, SCRATCH, &skips, Some(&SqlState::UNDEFINED_TABLE)).await.with_context(place)?;
+        writes += original.compare(server, SCRATCH, &skips, &Absent::OtherTables).await.with_context(place)?;
         drop_database(server, SCRATCH).await?;
 
         let place = || format!("{name}, from a backup of {targets}, after it was dropped");
@@ -61,9 +78,9 @@ pub(super) async fn restore_each(
         drop_and_restore(server, queries, lineage, &collection).await.with_context(place)?;
         let remaining = rows(&client, COLUMNS).await?;
         let relations = column(&client, "SELECT oid FROM pg_catalog.pg_class").await?;
-        let has_lost = |column: &Vec<String>| !remaining.contains(column) && relations.contains(&column[0]);
-        let absent = columns.iter().any(has_lost).then_some(&SqlState::UNDEFINED_COLUMN);
-        writes += original.compare(server, DATABASE, &[], absent).await.with_context(place)?;
+        let lost = columns.iter().filter(|column| !remaining.contains(column) && relations.contains(&column[0]));
+        let absent = Absent::Columns(lost.map(|column| column[2].clone()).collect());
+        writes += original.compare(server, DATABASE, &[], &absent).await.with_context(place)?;
         done.push(name.to_owned());
     }
     Ok((2 * done.len(), writes))
@@ -81,13 +98,7 @@ impl<'a> Original<'a> {
     }
 
     /// Returns the number of writes and checks that succeeded.
-    async fn compare(
-        &self,
-        server: &Server,
-        database: &str,
-        skips: &[String],
-        absent: Option<&SqlState>,
-    ) -> Result<usize> {
+    async fn compare(&self, server: &Server, database: &str, skips: &[String], absent: &Absent) -> Result<usize> {
         let client = connect(server, database).await?;
 
         let mut expected = self.description.clone();
@@ -180,20 +191,13 @@ async fn try_write(client: &Client, sql: &str) -> Result<WriteOutcome> {
     Ok(outcome)
 }
 
-/// `is_whole`: no default or trigger was skipped. `absent`: the error of a routine that uses another table or its
-/// column, if the copy lacks any.
-fn writes_agree(
-    table: &str,
-    before: &WriteOutcome,
-    after: &WriteOutcome,
-    is_whole: bool,
-    absent: Option<&SqlState>,
-) -> bool {
+/// `is_whole`: no default or trigger was skipped.
+fn writes_agree(table: &str, before: &WriteOutcome, after: &WriteOutcome, is_whole: bool, absent: &Absent) -> bool {
     let state = |error: &tokio_postgres::Error| error.code().map_or("XX000", SqlState::code).to_owned();
     match (before, after) {
         (Ok(before), Ok(after)) => after <= before,
         (_, Err(error)) if state(error).starts_with("XX") => false,
-        (_, Err(error)) if absent.is_some() && error.code() == absent => true,
+        (_, Err(error)) if absent.explains(error) => true,
         (Ok(_), Err(error)) => !is_whole && state(error).starts_with("23"),
         (Err(error), Ok(_)) => !is_whole || !violates_own_constraint(table, error),
         // Either may meet another bad row or constraint first, but the copy must lack no object or privilege.
