@@ -153,6 +153,22 @@ async fn deep_jsonb_in_old_indexes_is_found() -> Result<()> {
     node.stop().await
 }
 
+#[tokio::test]
+async fn a_deep_jsonb_default_needs_no_finalization() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    tar(directory.path(), "-xf", &fixtures().join("format-4-deep-jsonb.tar.xz"), &[])?;
+    let node = Node::start(&directory.path().join("data")).await?;
+    let client = node.connect().await?;
+    client.batch_execute("set cluster setting cluster.preserve_downgrade_option = '4'").await?;
+
+    let deep = "jsonb_build_array((repeat('[', 127) || repeat(']', 127))::jsonb)";
+    client.batch_execute("create table widened (id int); insert into widened values (1)").await?;
+    client.batch_execute(&format!("alter table widened add column j jsonb default {deep}")).await?;
+    assert_eq!(rows(&client, "select length(j::text) from widened").await?, ["256"]);
+    drop(client);
+    node.stop().await
+}
+
 /// Renames everything that the text definitions of a fixture use. Its answers must stay the same.
 async fn check_renames(migrates_first: bool) -> Result<()> {
     let directory = tempfile::tempdir()?;

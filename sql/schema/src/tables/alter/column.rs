@@ -66,6 +66,8 @@ pub(super) async fn add_column(
             return Err(null_error(&column.name, &table.name));
         }
         Some(Datum::Null) => {}
+        // Release 0.3 can read it from a row, but not from a descriptor.
+        Some(value) if value.has_deep_jsonb() => mapping.computed.push(column.clone()),
         Some(value) => {
             ddl.check_storable(&value)?;
             column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default()));
