@@ -95,6 +95,13 @@ pub struct CopyIn {
     deadline: Deadline,
 }
 
+/// The values of a line.
+struct Parsed {
+    row: Row,
+    /// In a skipped line, the place of the rejected field. Its values are then NULL.
+    rejected: Option<usize>,
+}
+
 /// The rows of a batch that are to be written.
 #[derive(Default)]
 struct Admitted {
@@ -361,29 +368,32 @@ impl CopyIn {
         self.gathered.resize(0)
     }
 
-    /// Parses the first line, and as many more as fit in a batch. A skipped line is `None`. The hold counts what their
-    /// values take beyond their text.
-    async fn parse_batch(&mut self, lines: &[Fields]) -> Result<(Vec<Option<Row>>, Hold), SqlError> {
+    /// Parses the first line, and as many more as fit in a batch. The hold counts what their values take beyond their text.
+    async fn parse_batch(&mut self, lines: &[Fields]) -> Result<(Vec<Parsed>, Hold), SqlError> {
         let (mut given, mut slice) = (Vec::with_capacity(lines.len()), TimeSlice::begin());
-        let mut growth = self.running.memory.nothing();
+        let (mut growth, before) = (self.running.memory.nothing(), self.lines);
         for fields in lines {
             self.lines += 1;
             let row = match guarded(|| Ok(self.row(fields))).unwrap_or_else(|error| Err(error.into())) {
-                Ok(row) => Some(row),
-                Err(error) => match self.skip(error, fields) {
-                    Ok(()) => None,
-                    Err(error) => {
-                        // As in PostgreSQL, an earlier line's violation of NOT NULL or CHECK is reported first.
-                        let error = self.in_line(error, fields);
-                        self.lines -= 1;
-                        Box::pin(self.admit(&lines[..given.len()], given)).await?;
-                        return Err(error);
+                Ok(row) => row,
+                Err(error) => {
+                    if self.skipped.is_some() && error.rejected.is_some() {
+                        given.push(Parsed { row: vec![Datum::Null; self.targets.len()], rejected: error.rejected });
                     }
-                },
+                    let Err(error) = self.skip(error, fields) else {
+                        slice.give_way().await;
+                        continue;
+                    };
+                    // As in PostgreSQL, an earlier line's violation of NOT NULL or CHECK is reported first.
+                    let error = self.in_line(error, fields);
+                    self.lines = before + given.len() as u64;
+                    Box::pin(self.admit(&lines[..given.len()], given)).await?;
+                    return Err(error);
+                }
             };
             // Batches are sized by their text, but a short field such as `1e100000` can be a large value.
-            let value_bytes: usize = row.iter().flatten().map(Datum::heap_bytes).sum();
-            given.push(row);
+            let value_bytes: usize = row.iter().map(Datum::heap_bytes).sum();
+            given.push(Parsed { row, rejected: None });
             if value_bytes > UNCOUNTED_ROW_BYTES {
                 match growth.grow(value_bytes.saturating_sub(fields.bytes())) {
                     Ok(()) if growth.bytes() < BATCH_GROWTH_BYTES => {}
@@ -413,13 +423,15 @@ impl CopyIn {
     }
 
     /// The rows of the lines just parsed that are to be written.
-    async fn admit(&mut self, lines: &[Fields], given: Vec<Option<Row>>) -> Result<Admitted, SqlError> {
+    ///
+    /// As in PostgreSQL, a skipped line evaluates the defaults of omitted columns, and of the markers before its bad value.
+    async fn admit(&mut self, lines: &[Fields], parsed: Vec<Parsed>) -> Result<Admitted, SqlError> {
         let (mut slice, last) = (TimeSlice::begin(), self.lines);
         let first = last + 1 - lines.len() as u64;
-        let kept = Vec::from_iter((0..lines.len()).filter(|at| given[*at].is_some()));
-        let mut given = Vec::from_iter(given.into_iter().flatten());
+        let (mut given, rejected): (Vec<_>, Vec<_>) = parsed.into_iter().map(|line| (line.row, line.rejected)).unzip();
         if !self.defaults.is_empty() {
-            let is_wanted = |row: usize, place| lines[kept[row]].is_default(place);
+            let is_wanted =
+                |row: usize, place| rejected[row].is_none_or(|bad| place < bad) && lines[row].is_default(place);
             let filled = Box::pin(self.defaults.fill(&mut given, is_wanted, &self.running)).await;
             filled.map_err(|error| error.context(self.context_of(first..=last)))?;
         }
@@ -430,7 +442,7 @@ impl CopyIn {
         Box::pin(self.omitted.append_to(&mut given, &self.table, &self.running)).await?;
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
-        for (mut row, at) in completed.into_iter().zip(kept) {
+        for (at, mut row) in completed.into_iter().enumerate().filter(|(at, _)| rejected[*at].is_none()) {
             let fields = &lines[at];
             self.lines = first + at as u64;
             if let Some(condition) = &self.condition
