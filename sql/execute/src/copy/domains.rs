@@ -56,12 +56,21 @@ impl OmittedDomains {
         Ok(OmittedDomains { checks: routine_checks(table, &positions, context)?, positions })
     }
 
-    /// Checks the nulls, and appends them to each row.
-    pub async fn append_to(&self, rows: &mut [Row], table: &Table, running: &Running) -> Result<(), SqlError> {
+    /// Appends the nulls to each row, and checks them once for each of the `kept` rows that are not skipped.
+    pub async fn append_to(
+        &self,
+        rows: &mut [Row],
+        kept: usize,
+        table: &Table,
+        running: &Running,
+    ) -> Result<(), SqlError> {
         let Some(checks) = &self.checks else { return Ok(()) };
         let running = Actor::AtMostOwner(table).context(running)?;
-        let nulls = project(checks, &running, vec![vec![Datum::Null; self.positions.len()]; rows.len()]).await?;
-        rows.iter_mut().zip(nulls).for_each(|(row, nulls)| row.extend(nulls));
+        let nulls = vec![Datum::Null; self.positions.len()];
+        project(checks, &running, vec![nulls.clone(); kept]).await?;
+        for row in rows {
+            row.extend_from_slice(&nulls);
+        }
         Ok(())
     }
 }

@@ -439,7 +439,8 @@ impl CopyIn {
             Some(checks) => Box::pin(project(checks, &self.running, given)).await?,
             None => given,
         };
-        Box::pin(self.omitted.append_to(&mut given, &self.table, &self.running)).await?;
+        let kept = rejected.iter().filter(|place| place.is_none()).count();
+        Box::pin(self.omitted.append_to(&mut given, kept, &self.table, &self.running)).await?;
         let completed = self.new_rows.complete(&self.running, given).await?;
         let (mut admitted, rules) = (Admitted::default(), &self.new_rows.rules);
         for (at, mut row) in completed.into_iter().enumerate().filter(|(at, _)| rejected[*at].is_none()) {
