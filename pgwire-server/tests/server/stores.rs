@@ -165,6 +165,8 @@ async fn a_deep_jsonb_default_needs_no_finalization() -> Result<()> {
     client.batch_execute("create table widened (id int); insert into widened values (1)").await?;
     client.batch_execute(&format!("alter table widened add column j jsonb default {deep}")).await?;
     assert_eq!(rows(&client, "select length(j::text) from widened").await?, ["256"]);
+    let in_descriptor = "select attname from pg_attribute where attrelid = 'widened'::regclass and atthasmissing";
+    assert!(rows(&client, in_descriptor).await?.is_empty());
     drop(client);
     node.stop().await
 }

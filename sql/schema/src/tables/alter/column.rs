@@ -67,7 +67,9 @@ pub(super) async fn add_column(
         }
         Some(Datum::Null) => {}
         // Release 0.3 can read it from a row, but not from a descriptor.
-        Some(value) if value.has_deep_jsonb() => mapping.computed.push(column.clone()),
+        Some(value) if value.has_deep_jsonb() && ddl.check_storable(&value).is_err() => {
+            mapping.computed.push(column.clone())
+        }
         Some(value) => {
             ddl.check_storable(&value)?;
             column.missing = Some(to_text(&value, column.ty, column.typmod, &TypeSettings::default()));
