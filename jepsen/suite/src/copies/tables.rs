@@ -28,8 +28,10 @@ impl Absent {
         error.as_db_error().is_some_and(|error| match self {
             Self::OtherTables => *error.code() == SqlState::UNDEFINED_TABLE,
             Self::Columns(names) => {
-                let mut words = error.message().split(['"', '.', ' ']);
-                *error.code() == SqlState::UNDEFINED_COLUMN && words.any(|word| names.iter().any(|name| name == word))
+                let message = error.message();
+                let is_named =
+                    |name| message.contains(&format!("\"{name}\"")) || message.contains(&format!(".{name} "));
+                *error.code() == SqlState::UNDEFINED_COLUMN && names.iter().any(is_named)
             }
         })
     }
