@@ -12,6 +12,7 @@
 
 mod fault_injection;
 mod images;
+mod ingestion;
 mod overload;
 mod sampling;
 mod striking;
@@ -30,6 +31,7 @@ use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
+use self::ingestion::{ChecksumsBeforeRuns, RecordingEngine};
 use super::dialer::SimDialer;
 use super::follower_reader;
 use super::links::Links;
@@ -96,6 +98,7 @@ struct Slot {
     disk: SimDir,
     log: SimDir,
     engine: Arc<MemoryEngine>,
+    checksums_before_runs: ChecksumsBeforeRuns,
     gate: Gate,
     node: Option<Arc<Node>>,
     id: Option<NodeId>,
@@ -213,6 +216,7 @@ impl SimCluster {
             log: SimDir::new(random.fork(&format!("log disk {index}"))),
             lost: 0,
             engine: Arc::new(MemoryEngine::new()),
+            checksums_before_runs: Arc::default(),
             gate: Gate::default(),
             node: None,
             id: None,
@@ -254,7 +258,10 @@ impl SimCluster {
                 time: slot.time.clone(),
                 disk: slot.disk.clone(),
                 log: slot.log.clone(),
-                engine: slot.engine.clone(),
+                engine: Arc::new(RecordingEngine {
+                    engine: slot.engine.clone(),
+                    checksums: slot.checksums_before_runs.clone(),
+                }),
                 tasks: self.shared.tasks.behind(slot.gate.clone()),
                 random: self.shared.random.fork(&format!("node {index} life {}", slot.lives)),
                 network: self.shared.network.clone(),
@@ -431,6 +438,7 @@ impl SimCluster {
         slot.disk = SimDir::new(random.fork(&format!("disk {index} after {}", slot.lost)));
         slot.log = SimDir::new(random.fork(&format!("log disk {index} after {}", slot.lost)));
         slot.engine = Arc::new(MemoryEngine::new());
+        slot.checksums_before_runs = Arc::default();
         (slot.standing, slot.is_rotten) = (Standing::Down, false);
         self.shared.monitor.note(&format!("node {} is lost with its disks", index + 1));
     }

@@ -53,6 +53,7 @@ use kv::engine::MemoryEngine;
 use kv::replica::RangeState;
 use raft_groups::{NodeId, Passage};
 
+pub(crate) use self::replica_equality::replica_checksum;
 use super::audit::Audited;
 
 /// What must hold. Every check says in words what is broken.
@@ -153,6 +154,8 @@ pub struct NodeSample {
     pub engine: Arc<MemoryEngine>,
     /// The replicas in it that have data.
     pub ranges: Vec<RangeState>,
+    /// By range ID and applied index, the checksums of its replicas just before they ingested the next command's runs.
+    pub checksums_before_runs: BTreeMap<(u64, u64), u64>,
 }
 
 impl Sample {

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, Result};
 use clock::{Hlc, Random, SimulatedTime, Tasks};
-use kv::engine::MemoryEngine;
+use kv::engine::Engine;
 use kv::node::{Begin, Node, NodeConfig};
 use pgwire_server::node::cluster_view;
 use raft_groups::disk::{CeilingCell, Dir, DurableCell, SimDir};
@@ -36,7 +36,7 @@ pub(super) struct Parts {
     pub time: SimulatedTime,
     pub disk: SimDir,
     pub log: SimDir,
-    pub engine: Arc<MemoryEngine>,
+    pub engine: Arc<dyn Engine>,
     pub tasks: Tasks,
     pub random: Random,
     pub network: SimNetwork,

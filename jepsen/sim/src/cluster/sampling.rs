@@ -23,7 +23,9 @@ impl SimCluster {
         let up = engines.into_iter().filter(|(_, standing, _)| *standing == Standing::Up);
         let nodes = up.map(|(index, _, engine)| {
             let ranges = ranges_of(&engine);
-            NodeSample { index, node_id: self.node(index).map(|node| node.node_id()), engine, ranges }
+            let checksums_before_runs = self.shared.slots.lock()[index].checksums_before_runs.lock().clone();
+            let node_id = self.node(index).map(|node| node.node_id());
+            NodeSample { index, node_id, engine, ranges, checksums_before_runs }
         });
         Sample { nodes: nodes.collect(), is_complete }
     }
@@ -54,7 +56,7 @@ impl SimCluster {
     }
 }
 
-fn ranges_of(engine: &MemoryEngine) -> Vec<RangeState> {
+pub(super) fn ranges_of(engine: &MemoryEngine) -> Vec<RangeState> {
     let reader = engine.snapshot();
     let mut ids = Vec::new();
     let mut cursor = reader.cursor(&[keys::LOCAL, b'i'], &[keys::LOCAL, b'i' + 1], false);

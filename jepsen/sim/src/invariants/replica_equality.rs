@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use kv::engine::Engine;
+use kv::engine::{Engine, MemoryEngine};
 use kv::keys;
 use kv::mutation::{self, Mutant};
 use kv::mvcc::key;
@@ -63,7 +63,8 @@ impl Invariant for ReplicaEquality {
 impl ReplicaEquality {
     fn compare(&mut self, node: &NodeSample, state: &RangeState, index: u64) -> Result<(), String> {
         let range = state.descriptor.range_id;
-        let checksum = checksum(node, state);
+        let before_runs = node.checksums_before_runs.get(&(range, index)).copied();
+        let checksum = before_runs.unwrap_or_else(|| replica_checksum(&node.engine, state));
         let seen = self.seen.entry((range, index)).or_insert_with(|| Seen {
             node: node.index,
             checksum,
@@ -90,8 +91,8 @@ impl ReplicaEquality {
 }
 
 /// Of everything in the range's span, and of what is kept by its keys.
-fn checksum(node: &NodeSample, state: &RangeState) -> u64 {
-    let reader = node.engine.snapshot();
+pub(crate) fn replica_checksum(engine: &MemoryEngine, state: &RangeState) -> u64 {
+    let reader = engine.snapshot();
     let (start, end) = (&state.descriptor.start, &state.descriptor.end);
     let (from, to) = key::span(start, end);
     let (local_from, local_to) = keys::key_local_span(start, end);
