@@ -22,13 +22,13 @@ pub(super) struct RecordingEngine {
 }
 
 impl RecordingEngine {
-    /// Records the replicas that overlap this span of engine keys.
+    /// Records the replica that contains this span of engine keys. A snapshot's run, which has local keys too, fits in none.
     fn record(&self, start: &[u8], end: &[u8]) {
         for state in ranges_of(&self.engine) {
             let (from, to) = key::span(&state.descriptor.start, &state.descriptor.end);
             // The last range has an empty end.
-            let overlaps = (to.is_empty() || start < &to[..]) && &from[..] < end;
-            if let Some(position) = state.applied.last_applied.filter(|_| overlaps) {
+            let contains = &from[..] <= start && (to.is_empty() || (!end.is_empty() && end <= &to[..]));
+            if let Some(position) = state.applied.last_applied.filter(|_| contains) {
                 let replica = (state.descriptor.range_id, position.index);
                 self.checksums.lock().entry(replica).or_insert_with(|| replica_checksum(&self.engine, &state));
             }
