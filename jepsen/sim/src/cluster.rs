@@ -31,9 +31,10 @@ use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
-use self::ingestion::{ChecksumsBeforeRuns, RecordingEngine};
+use self::ingestion::RecordingEngine;
 use super::dialer::SimDialer;
 use super::follower_reader;
+use super::invariants::ChecksumsBeforeRuns;
 use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{self, Parts};

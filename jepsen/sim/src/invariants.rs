@@ -154,9 +154,12 @@ pub struct NodeSample {
     pub engine: Arc<MemoryEngine>,
     /// The replicas in it that have data.
     pub ranges: Vec<RangeState>,
-    /// By range ID and applied index, the checksums of its replicas just before they ingested the next command's runs.
-    pub checksums_before_runs: BTreeMap<(u64, u64), u64>,
+    /// They outlive the node's crashes.
+    pub checksums_before_runs: ChecksumsBeforeRuns,
 }
+
+/// By range ID and applied index, the checksums of a node's replicas just before they ingested the next command's runs.
+pub type ChecksumsBeforeRuns = Arc<parking_lot::Mutex<BTreeMap<(u64, u64), u64>>>;
 
 impl Sample {
     /// Of each range the newest descriptor that any store holds, by range ID.

@@ -3,19 +3,15 @@
 //! A command's runs are written before its applied index. A replica that crashes in between holds data beyond its index
 //! until it applies the command again, so its checksum at that index has to be taken earlier.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kv::engine::{Engine, EngineError, EngineStats, MemoryEngine, Reader, Run, WriteBatch};
 use kv::mvcc::key;
-use parking_lot::Mutex;
 
 use super::sampling::ranges_of;
-use crate::invariants::replica_checksum;
+use crate::invariants::{ChecksumsBeforeRuns, replica_checksum};
 
-/// One node's checksums, by range ID and applied index. They outlive its crashes.
-pub(super) type ChecksumsBeforeRuns = Arc<Mutex<BTreeMap<(u64, u64), u64>>>;
-
+/// A node's engine, which records into `checksums` before each ingestion.
 pub(super) struct RecordingEngine {
     pub engine: Arc<MemoryEngine>,
     pub checksums: ChecksumsBeforeRuns,

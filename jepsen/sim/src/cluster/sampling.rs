@@ -23,7 +23,7 @@ impl SimCluster {
         let up = engines.into_iter().filter(|(_, standing, _)| *standing == Standing::Up);
         let nodes = up.map(|(index, _, engine)| {
             let ranges = ranges_of(&engine);
-            let checksums_before_runs = self.shared.slots.lock()[index].checksums_before_runs.lock().clone();
+            let checksums_before_runs = self.shared.slots.lock()[index].checksums_before_runs.clone();
             let node_id = self.node(index).map(|node| node.node_id());
             NodeSample { index, node_id, engine, ranges, checksums_before_runs }
         });

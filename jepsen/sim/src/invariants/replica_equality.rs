@@ -1,7 +1,7 @@
 //! Replicas at the same applied index are equal: data, lease, threshold, statistics and bounds.
 //!
 //! Stores are looked at only now and then, so each replica's checksum at each index it is seen at is kept, for those who
-//! come by that index later.
+//! come by that index later. A replica that has ingested its next command's runs is compared by its checksum from before.
 //!
 //! It looks away from the mutant whose replicas differ: that one is for the nodes' own comparison to find.
 
@@ -63,7 +63,7 @@ impl Invariant for ReplicaEquality {
 impl ReplicaEquality {
     fn compare(&mut self, node: &NodeSample, state: &RangeState, index: u64) -> Result<(), String> {
         let range = state.descriptor.range_id;
-        let before_runs = node.checksums_before_runs.get(&(range, index)).copied();
+        let before_runs = node.checksums_before_runs.lock().get(&(range, index)).copied();
         let checksum = before_runs.unwrap_or_else(|| replica_checksum(&node.engine, state));
         let seen = self.seen.entry((range, index)).or_insert_with(|| Seen {
             node: node.index,
