@@ -217,7 +217,7 @@ impl SimCluster {
             log: SimDir::new(random.fork(&format!("log disk {index}"))),
             lost: 0,
             engine: Arc::new(MemoryEngine::new()),
-            checksums_before_runs: Arc::default(),
+            checksums_before_runs: ChecksumsBeforeRuns::default(),
             gate: Gate::default(),
             node: None,
             id: None,
@@ -439,7 +439,7 @@ impl SimCluster {
         slot.disk = SimDir::new(random.fork(&format!("disk {index} after {}", slot.lost)));
         slot.log = SimDir::new(random.fork(&format!("log disk {index} after {}", slot.lost)));
         slot.engine = Arc::new(MemoryEngine::new());
-        slot.checksums_before_runs = Arc::default();
+        slot.checksums_before_runs = ChecksumsBeforeRuns::default();
         (slot.standing, slot.is_rotten) = (Standing::Down, false);
         self.shared.monitor.note(&format!("node {} is lost with its disks", index + 1));
     }

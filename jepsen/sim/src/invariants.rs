@@ -53,6 +53,7 @@ use kv::engine::MemoryEngine;
 use kv::replica::RangeState;
 use raft_groups::{NodeId, Passage};
 
+pub use self::replica_equality::ChecksumsBeforeRuns;
 pub(crate) use self::replica_equality::replica_checksum;
 use super::audit::Audited;
 
@@ -157,9 +158,6 @@ pub struct NodeSample {
     /// They outlive the node's crashes.
     pub checksums_before_runs: ChecksumsBeforeRuns,
 }
-
-/// By range ID and applied index, the checksums of a node's replicas just before they ingested the next command's runs.
-pub type ChecksumsBeforeRuns = Arc<parking_lot::Mutex<BTreeMap<(u64, u64), u64>>>;
 
 impl Sample {
     /// Of each range the newest descriptor that any store holds, by range ID.

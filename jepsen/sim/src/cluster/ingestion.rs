@@ -1,11 +1,11 @@
-//! Records what a replica holds just before it ingests a run.
+//! Records what a replica holds before and after it ingests a run.
 //!
 //! A command's runs are written before its applied index. A replica that crashes in between holds data beyond its index
-//! until it applies the command again, so its checksum at that index has to be taken earlier.
+//! until it applies the command again.
 
 use std::sync::Arc;
 
-use kv::engine::{Engine, EngineError, EngineStats, MemoryEngine, Reader, Run, WriteBatch};
+use kv::engine::{Engine, EngineError, EngineStats, MemoryEngine, Overlay, Reader, Run, WriteBatch, WriteOp};
 use kv::mvcc::key;
 
 use super::sampling::ranges_of;
@@ -18,16 +18,27 @@ pub(super) struct RecordingEngine {
 }
 
 impl RecordingEngine {
-    /// Records the replica that contains this span of engine keys. A snapshot's run, which has local keys too, fits in none.
-    fn record(&self, start: &[u8], end: &[u8]) {
+    /// Records the replica that contains this run. A snapshot's run, which has local keys too, fits in none.
+    ///
+    /// The checksum with the run is computed in advance, because the ingestion may take effect and still fail.
+    fn record(&self, run: &dyn Run) {
+        let Some((start, end)) = run.span() else { return };
         for state in ranges_of(&self.engine) {
             let (from, to) = key::span(&state.descriptor.start, &state.descriptor.end);
             // The last range has an empty end.
-            let contains = &from[..] <= start && (to.is_empty() || (!end.is_empty() && end <= &to[..]));
-            if let Some(position) = state.applied.last_applied.filter(|_| contains) {
-                let replica = (state.descriptor.range_id, position.index);
-                self.checksums.lock().entry(replica).or_insert_with(|| replica_checksum(&self.engine, &state));
+            let contains = from[..] <= start[..] && (to.is_empty() || (!end.is_empty() && end[..] <= to[..]));
+            let Some(position) = state.applied.last_applied.filter(|_| contains) else { continue };
+
+            let reader = self.engine.snapshot();
+            let mut with_run = Overlay::new(&*reader);
+            for WriteOp { key, value } in run.to_batch().ops {
+                match value {
+                    Some(value) => with_run.put(key, value),
+                    None => with_run.delete(key),
+                }
             }
+            let (before, after) = (replica_checksum(&*reader, &state), replica_checksum(&with_run, &state));
+            self.checksums.record((state.descriptor.range_id, position.index), before, after);
         }
     }
 }
@@ -42,9 +53,7 @@ impl Engine for RecordingEngine {
     }
 
     fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
-        if let Some((start, end)) = run.span() {
-            self.record(&start, &end);
-        }
+        self.record(run);
         self.engine.ingest(run)
     }
 

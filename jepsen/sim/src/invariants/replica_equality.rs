@@ -1,17 +1,19 @@
 //! Replicas at the same applied index are equal: data, lease, threshold, statistics and bounds.
 //!
 //! Stores are looked at only now and then, so each replica's checksum at each index it is seen at is kept, for those who
-//! come by that index later. A replica that has ingested its next command's runs is compared by its checksum from before.
+//! come by that index later. A replica may also hold exactly the runs that it ingested for its next command.
 //!
 //! It looks away from the mutant whose replicas differ: that one is for the nodes' own comparison to find.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use kv::engine::{Engine, MemoryEngine};
+use kv::engine::{Engine, Reader};
 use kv::keys;
 use kv::mutation::{self, Mutant};
 use kv::mvcc::key;
 use kv::replica::RangeState;
+use parking_lot::Mutex;
 
 use super::{Invariant, NodeSample, Sample};
 
@@ -63,8 +65,8 @@ impl Invariant for ReplicaEquality {
 impl ReplicaEquality {
     fn compare(&mut self, node: &NodeSample, state: &RangeState, index: u64) -> Result<(), String> {
         let range = state.descriptor.range_id;
-        let before_runs = node.checksums_before_runs.lock().get(&(range, index)).copied();
-        let checksum = before_runs.unwrap_or_else(|| replica_checksum(&node.engine, state));
+        let stored = replica_checksum(&*node.engine.snapshot(), state);
+        let checksum = node.checksums_before_runs.without_runs((range, index), stored);
         let seen = self.seen.entry((range, index)).or_insert_with(|| Seen {
             node: node.index,
             checksum,
@@ -90,9 +92,28 @@ impl ReplicaEquality {
     }
 }
 
+/// A range ID and an applied index.
+type Position = (u64, u64);
+
+/// Maps the checksum of a replica that has ingested its next command's runs to its checksum without them.
+#[derive(Clone, Debug, Default)]
+pub struct ChecksumsBeforeRuns(Arc<Mutex<BTreeMap<(Position, u64), u64>>>);
+
+impl ChecksumsBeforeRuns {
+    /// Records that a run changed the checksum from `before` to `after`.
+    pub(crate) fn record(&self, position: Position, before: u64, after: u64) {
+        let original = self.without_runs(position, before);
+        self.0.lock().insert((position, after), original);
+    }
+
+    /// Returns `checksum` unchanged unless recorded runs explain it.
+    fn without_runs(&self, position: Position, checksum: u64) -> u64 {
+        self.0.lock().get(&(position, checksum)).copied().unwrap_or(checksum)
+    }
+}
+
 /// Of everything in the range's span, and of what is kept by its keys.
-pub(crate) fn replica_checksum(engine: &MemoryEngine, state: &RangeState) -> u64 {
-    let reader = engine.snapshot();
+pub(crate) fn replica_checksum(reader: &dyn Reader, state: &RangeState) -> u64 {
     let (start, end) = (&state.descriptor.start, &state.descriptor.end);
     let (from, to) = key::span(start, end);
     let (local_from, local_to) = keys::key_local_span(start, end);
@@ -110,4 +131,21 @@ pub(crate) fn replica_checksum(engine: &MemoryEngine, state: &RangeState) -> u64
         }
     }
     sum
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ChecksumsBeforeRuns;
+
+    #[test]
+    fn only_recorded_runs_excuse_a_checksum() {
+        let (checksums, position) = (ChecksumsBeforeRuns::default(), (1, 7));
+        checksums.record(position, 10, 11);
+        checksums.record(position, 11, 12);
+        // After a crash, the first run is ingested again and changes nothing.
+        checksums.record(position, 12, 12);
+
+        assert_eq!([10, 11, 12, 13].map(|stored| checksums.without_runs(position, stored)), [10, 10, 10, 13]);
+        assert_eq!(checksums.without_runs((1, 8), 12), 12);
+    }
 }
