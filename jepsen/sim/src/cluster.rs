@@ -78,6 +78,7 @@ struct Shared {
     monitor: Monitor,
     /// Whether the [`follower_reader`]s, if there are any, are at work.
     reads_followers: Arc<AtomicBool>,
+    checksums_before_runs: ChecksumsBeforeRuns,
 }
 
 /// Where a node stands.
@@ -99,7 +100,6 @@ struct Slot {
     disk: SimDir,
     log: SimDir,
     engine: Arc<MemoryEngine>,
-    checksums_before_runs: ChecksumsBeforeRuns,
     gate: Gate,
     node: Option<Arc<Node>>,
     id: Option<NodeId>,
@@ -185,6 +185,7 @@ impl SimCluster {
             database,
             monitor,
             reads_followers: Arc::default(),
+            checksums_before_runs: ChecksumsBeforeRuns::default(),
         };
         let cluster = SimCluster { shared: Arc::new(shared) };
         if cluster.shared.settings.samples_stores {
@@ -217,7 +218,6 @@ impl SimCluster {
             log: SimDir::new(random.fork(&format!("log disk {index}"))),
             lost: 0,
             engine: Arc::new(MemoryEngine::new()),
-            checksums_before_runs: ChecksumsBeforeRuns::default(),
             gate: Gate::default(),
             node: None,
             id: None,
@@ -261,7 +261,7 @@ impl SimCluster {
                 log: slot.log.clone(),
                 engine: Arc::new(RecordingEngine {
                     engine: slot.engine.clone(),
-                    checksums: slot.checksums_before_runs.clone(),
+                    checksums: self.shared.checksums_before_runs.clone(),
                 }),
                 tasks: self.shared.tasks.behind(slot.gate.clone()),
                 random: self.shared.random.fork(&format!("node {index} life {}", slot.lives)),
@@ -439,7 +439,6 @@ impl SimCluster {
         slot.disk = SimDir::new(random.fork(&format!("disk {index} after {}", slot.lost)));
         slot.log = SimDir::new(random.fork(&format!("log disk {index} after {}", slot.lost)));
         slot.engine = Arc::new(MemoryEngine::new());
-        slot.checksums_before_runs = ChecksumsBeforeRuns::default();
         (slot.standing, slot.is_rotten) = (Standing::Down, false);
         self.shared.monitor.note(&format!("node {} is lost with its disks", index + 1));
     }

@@ -143,6 +143,8 @@ pub struct Sample {
     pub nodes: Vec<NodeSample>,
     /// All nodes run.
     pub is_complete: bool,
+    /// The ingestions of all nodes, because a snapshot can carry one node's runs to another.
+    pub checksums_before_runs: ChecksumsBeforeRuns,
 }
 
 /// One store.
@@ -155,8 +157,6 @@ pub struct NodeSample {
     pub engine: Arc<MemoryEngine>,
     /// The replicas in it that have data.
     pub ranges: Vec<RangeState>,
-    /// They outlive the node's crashes.
-    pub checksums_before_runs: ChecksumsBeforeRuns,
 }
 
 impl Sample {

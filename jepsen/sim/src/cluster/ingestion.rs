@@ -18,7 +18,7 @@ pub(super) struct RecordingEngine {
 }
 
 impl RecordingEngine {
-    /// Records the replica that contains this run. A snapshot's run, which has local keys too, fits in none.
+    /// Records the replica that contains this run, unless it is still installing a snapshot.
     ///
     /// The checksum with the run is computed in advance, because the ingestion may take effect and still fail.
     fn record(&self, run: &dyn Run) {

@@ -23,11 +23,11 @@ impl SimCluster {
         let up = engines.into_iter().filter(|(_, standing, _)| *standing == Standing::Up);
         let nodes = up.map(|(index, _, engine)| {
             let ranges = ranges_of(&engine);
-            let checksums_before_runs = self.shared.slots.lock()[index].checksums_before_runs.clone();
             let node_id = self.node(index).map(|node| node.node_id());
-            NodeSample { index, node_id, engine, ranges, checksums_before_runs }
+            NodeSample { index, node_id, engine, ranges }
         });
-        Sample { nodes: nodes.collect(), is_complete }
+        let checksums_before_runs = self.shared.checksums_before_runs.clone();
+        Sample { nodes: nodes.collect(), is_complete, checksums_before_runs }
     }
 
     /// Waits until every replica has applied what its range has now.

@@ -50,7 +50,7 @@ impl Invariant for ReplicaEquality {
                 if self.last.insert((node.index, range), position.index) == Some(position.index) {
                     continue;
                 }
-                self.compare(node, state, position.index)?;
+                self.compare(sample, node, state, position.index)?;
             }
         }
         Ok(())
@@ -63,10 +63,10 @@ impl Invariant for ReplicaEquality {
 }
 
 impl ReplicaEquality {
-    fn compare(&mut self, node: &NodeSample, state: &RangeState, index: u64) -> Result<(), String> {
+    fn compare(&mut self, sample: &Sample, node: &NodeSample, state: &RangeState, index: u64) -> Result<(), String> {
         let range = state.descriptor.range_id;
         let stored = replica_checksum(&*node.engine.snapshot(), state);
-        let checksum = node.checksums_before_runs.without_runs((range, index), stored);
+        let checksum = sample.checksums_before_runs.without_runs((range, index), stored);
         let seen = self.seen.entry((range, index)).or_insert_with(|| Seen {
             node: node.index,
             checksum,
