@@ -12,8 +12,8 @@
 
 mod fault_injection;
 mod images;
-mod ingestion;
 mod overload;
+mod recording;
 mod sampling;
 mod striking;
 mod upgrade;
@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use raft_groups::disk::SimDir;
 use raft_groups::{NodeId, SimNetwork};
 
-use self::ingestion::RecordingEngine;
+use self::recording::{RecordingEngine, WriteHistory};
 use super::dialer::SimDialer;
 use super::follower_reader;
 use super::invariants::ChecksumsBeforeRuns;
@@ -100,6 +100,7 @@ struct Slot {
     disk: SimDir,
     log: SimDir,
     engine: Arc<MemoryEngine>,
+    history: Option<WriteHistory>,
     gate: Gate,
     node: Option<Arc<Node>>,
     id: Option<NodeId>,
@@ -218,6 +219,7 @@ impl SimCluster {
             log: SimDir::new(random.fork(&format!("log disk {index}"))),
             lost: 0,
             engine: Arc::new(MemoryEngine::new()),
+            history: self.shared.settings.keeps_write_history.then(WriteHistory::default),
             gate: Gate::default(),
             node: None,
             id: None,
@@ -262,6 +264,7 @@ impl SimCluster {
                 engine: Arc::new(RecordingEngine {
                     engine: slot.engine.clone(),
                     checksums: self.shared.checksums_before_runs.clone(),
+                    history: slot.history.clone(),
                 }),
                 tasks: self.shared.tasks.behind(slot.gate.clone()),
                 random: self.shared.random.fork(&format!("node {index} life {}", slot.lives)),

@@ -33,8 +33,10 @@ impl Scenario {
         let path = if name.contains('/') { name.into() } else { directory().join(format!("{name}{EXTENSION}")) };
 
         let read = || {
-            let mut steps = script::parse(&std::fs::read_to_string(&path)?)?;
-            let settings = header::take(&mut steps)?;
+            let text = std::fs::read_to_string(&path)?;
+            let mut steps = script::parse(&text)?;
+            let keeps_write_history = text.contains(checks::NEVER_STORED);
+            let settings = SimSettings { keeps_write_history, ..header::take(&mut steps)? };
             anyhow::Ok(Some(Scenario { settings, steps }))
         };
         read().with_context(|| format!("cannot load {}", path.display()))

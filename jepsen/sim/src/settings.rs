@@ -43,6 +43,8 @@ pub struct SimSettings {
     pub has_backfills: bool,
     /// Whether the monitor looks at all stores a few times a second.
     pub samples_stores: bool,
+    /// Whether every write to a node's engine is kept in memory, for checks of what the node has ever stored.
+    pub keeps_write_history: bool,
 }
 
 impl Default for SimSettings {
@@ -66,6 +68,7 @@ impl Default for SimSettings {
             upgrades: false,
             has_backfills: false,
             samples_stores: true,
+            keeps_write_history: false,
         }
     }
 }

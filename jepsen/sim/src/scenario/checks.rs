@@ -10,6 +10,9 @@ use super::faults::nodes_of;
 use super::script::first_word;
 use crate::cluster::SimCluster;
 
+/// The check that needs a history of each engine's writes.
+pub(super) const NEVER_STORED: &str = "never-stored";
+
 /// Runs `check NAME ARGUMENTS`.
 pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Result<()> {
     match name {
@@ -17,10 +20,7 @@ pub(super) async fn run(cluster: &SimCluster, name: &str, arguments: &str) -> Re
             ensure!(find_stored(cluster, arguments)?.is_some(), "none of these nodes stores the text");
             Ok(())
         }
-        "never-stored" => match find_stored(cluster, arguments)? {
-            Some(place) => bail!("domicile_holds: the text is stored {place}"),
-            None => placement::not_logged(cluster, arguments),
-        },
+        NEVER_STORED => placement::never_stored(cluster, arguments),
         "elected-at-once" => failover::elected_at_once(cluster),
         "short-leases" => failover::short_leases(cluster),
         "survives" => placement::survives(cluster, arguments),

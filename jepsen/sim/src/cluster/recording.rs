@@ -1,27 +1,37 @@
-//! Records what a replica holds before and after it ingests a run.
-//!
-//! A command's runs are written before its applied index. A replica that crashes in between holds data beyond its index
-//! until it applies the command again.
+//! A wrapper around a node's engine that records what checkers cannot find in the store later.
 
 use std::sync::Arc;
 
 use kv::engine::{Engine, EngineError, EngineStats, MemoryEngine, Overlay, Reader, Run, WriteBatch, WriteOp};
 use kv::mvcc::key;
+use parking_lot::Mutex;
 
+use super::SimCluster;
 use super::sampling::ranges_of;
 use crate::invariants::{ChecksumsBeforeRuns, replica_checksum};
 
-/// A node's engine, which records into `checksums` before each ingestion.
+/// Every write to a node's engine, over all its lives and disks.
+pub(crate) type WriteHistory = Arc<Mutex<Vec<WriteOp>>>;
+
+impl SimCluster {
+    /// Returns `None` unless the setting `keeps_write_history` is on.
+    pub(crate) fn write_history(&self, index: usize) -> Option<WriteHistory> {
+        self.shared.slots.lock()[index].history.clone()
+    }
+}
+
 pub(super) struct RecordingEngine {
     pub engine: Arc<MemoryEngine>,
     pub checksums: ChecksumsBeforeRuns,
+    pub history: Option<WriteHistory>,
 }
 
 impl RecordingEngine {
-    /// Records the replica that contains this run, unless it is still installing a snapshot.
+    /// Records the checksums of the replica that contains this run, unless it is still installing a snapshot.
     ///
+    /// A command's runs are written before its applied index, so a crash in between leaves data beyond that index.
     /// The checksum with the run is computed in advance, because the ingestion may take effect and still fail.
-    fn record(&self, run: &dyn Run) {
+    fn record_checksums(&self, run: &dyn Run) {
         let Some((start, end)) = run.span() else { return };
         for state in ranges_of(&self.engine) {
             let (from, to) = key::span(&state.descriptor.start, &state.descriptor.end);
@@ -49,11 +59,17 @@ impl Engine for RecordingEngine {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        if let Some(history) = &self.history {
+            history.lock().extend_from_slice(&batch.ops);
+        }
         self.engine.write(batch)
     }
 
     fn ingest(&self, run: &dyn Run) -> Result<(), EngineError> {
-        self.record(run);
+        self.record_checksums(run);
+        if let Some(history) = &self.history {
+            history.lock().extend(run.to_batch().ops);
+        }
         self.engine.ingest(run)
     }
 
