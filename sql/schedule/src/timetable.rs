@@ -130,9 +130,9 @@ async fn poll(node: &Node, name: &str, timetable: &dyn Timetable, has_states: &m
     }
 
     let next_ns = next_seconds.unsigned_abs().saturating_mul(SECOND_NS);
-    Ok(match next_ns.checked_sub(node.database.now()?.wall_ns) {
-        Some(left_ns) => Duration::from_nanos(left_ns).min(POLL_MAX),
-        None => POLL_MIN,
+    Ok(match next_ns.saturating_sub(node.database.now()?.wall_ns) {
+        0 => POLL_MIN,
+        left_ns => Duration::from_nanos(left_ns).min(POLL_MAX),
     })
 }
 
