@@ -1,4 +1,4 @@
-//! Checks of where replicas are and have been. They read the disks, and share no logic with the allocator.
+//! Checks of where replicas are and have been. They read what the nodes have stored, and share no logic with the allocator.
 
 use anyhow::{Context, Result, bail, ensure};
 use raft_groups::disk::Dir;
