@@ -1,7 +1,7 @@
 //! Replicas at the same applied index are equal: data, lease, threshold, statistics and bounds.
 //!
 //! Stores are looked at only now and then, so each replica's checksum at each index it is seen at is kept, for those who
-//! come by that index later. A replica may also hold exactly the runs of the range's next command.
+//! come by that index later. A replica may also hold the runs that any replica of its range ingested at that index.
 //!
 //! It looks away from the mutant whose replicas differ: that one is for the nodes' own comparison to find.
 
