@@ -167,7 +167,6 @@ impl<'a> Overlay<'a> {
     }
 
     /// Takes on all writes of a run.
-    #[cfg(test)]
     pub fn write_run(&mut self, run: &dyn super::Run) {
         for super::WriteOp { key, value } in run.to_batch().ops {
             match value {

@@ -41,12 +41,7 @@ impl RecordingEngine {
 
             let reader = self.engine.snapshot();
             let mut with_run = Overlay::new(&*reader);
-            for WriteOp { key, value } in run.to_batch().ops {
-                match value {
-                    Some(value) => with_run.put(key, value),
-                    None => with_run.delete(key),
-                }
-            }
+            with_run.write_run(run);
             let (before, after) = (replica_checksum(&*reader, &state), replica_checksum(&with_run, &state));
             self.checksums.record((state.descriptor.range_id, position.index), before, after);
         }
