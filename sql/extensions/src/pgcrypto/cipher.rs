@@ -1,6 +1,6 @@
 //! The block ciphers behind one interface, and the CFB mode.
 
-use aes::cipher::{Block, BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
+use cipher::{Block, BlockCipherDecrypt, BlockCipherEncrypt, KeyInit};
 use sql_error::checkpoint;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
