@@ -14,6 +14,9 @@ const TIMEOUT: Duration = Duration::from_secs(2_400);
 /// Files create roles and change their defaults, so each part that runs in parallel has its own node.
 const PARTS: usize = 4;
 
+/// If this variable is set, only one part runs: its value modulo `PARTS`.
+const PART_VARIABLE: &str = "MERIDIAN_CORPUS_PART";
+
 #[tokio::test]
 async fn every_record_passes() -> Result<()> {
     run_with_shortcuts("default", &[]).await
@@ -34,7 +37,11 @@ async fn every_record_passes_with_shortcuts_off() -> Result<()> {
 }
 
 async fn run_with_shortcuts(selection: &str, disabled: &[Shortcut]) -> Result<()> {
-    try_join_all((0..PARTS).map(|part| run_part(selection, disabled, part))).await.map(drop)
+    let parts = match std::env::var(PART_VARIABLE) {
+        Ok(number) => vec![number.parse::<usize>().context(PART_VARIABLE)? % PARTS],
+        Err(_) => Vec::from_iter(0..PARTS),
+    };
+    try_join_all(parts.into_iter().map(|part| run_part(selection, disabled, part))).await.map(drop)
 }
 
 async fn run_part(selection: &str, disabled: &[Shortcut], part: usize) -> Result<()> {
