@@ -1,12 +1,12 @@
 //! When the constraints between rows are acted on and checked: at the end of a statement, at SET CONSTRAINTS, at the commit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use shortcuts::Shortcut;
-use sql_catalog::{ForeignKeyDescriptor, ReferentialAction};
+use sql_catalog::{Catalog, ForeignKeyDescriptor, ReferentialAction};
 use sql_context::Row;
 use sql_error::SqlError;
 use sql_types::Datum;
@@ -192,7 +192,7 @@ async fn process_batch(
     let deferred = Checks::from_iter(batch.checks.extract_if(.., |subject, _| is_deferred(running, *subject)));
 
     let mut first: Option<(EventOrder, SqlError)> = None;
-    for (step, events) in steps_of(&batch) {
+    for (step, events) in steps_of(&running.catalog, &batch) {
         let events = before(events, first.as_ref());
         match step {
             _ if events.is_empty() => {}
@@ -238,18 +238,54 @@ enum Step {
     Check(Subject),
 }
 
+impl Step {
+    /// Whether it waits for all actions, and the OIDs of its table and constraint.
+    fn rank(self) -> (bool, u32, u32) {
+        match self {
+            Step::Act(removal) => (false, removal.table, removal.constraint),
+            Step::Check(subject) => (subject.check != Check::Restriction, subject.table, subject.constraint),
+        }
+    }
+}
+
+/// A step, with its events.
+type Work<'b> = (Step, &'b [(EventOrder, Row)]);
+
 /// Actions and RESTRICT come before the other checks. Unlike in PostgreSQL, a cascade can therefore satisfy an older NO ACTION
 /// constraint, which programs written for earlier releases may rely on.
-fn steps_of(batch: &ConstraintBatch) -> Vec<(Step, &[(EventOrder, Row)])> {
+fn steps_of<'b>(catalog: &Catalog, batch: &'b ConstraintBatch) -> Vec<Work<'b>> {
     let actions = batch.actions.iter().map(|(removal, events)| (Step::Act(*removal), &events[..]));
     let checks = batch.checks.iter().map(|(subject, events)| (Step::Check(*subject), &events[..]));
 
     let mut steps = Vec::from_iter(actions.chain(checks));
-    steps.sort_by_key(|(step, _)| match step {
-        Step::Act(removal) => (false, removal.table, removal.constraint),
-        Step::Check(subject) => (subject.check != Check::Restriction, subject.table, subject.constraint),
-    });
+    steps.sort_by_key(|(step, _)| step.rank());
+    let early = steps.partition_point(|(step, _)| !step.rank().0);
+    if early > 1 {
+        order_by_events(catalog, &mut steps[..early]);
+    }
     steps
+}
+
+/// Lets tables take turns in the order of their first events, as in PostgreSQL.
+///
+/// The steps within one table or partition tree keep their order. They may reach the same row, and a statement that earlier
+/// releases accept must not meet a RESTRICT before the cascade that removes this row.
+fn order_by_events(catalog: &Catalog, steps: &mut [Work<'_>]) {
+    let mut turns = Vec::new();
+    let mut by_root = BTreeMap::<u32, VecDeque<Work<'_>>>::new();
+    for &(step, events) in &*steps {
+        let (_, table, _) = step.rank();
+        let root = catalog.table(table).and_then(|table| catalog.partition_ancestors(table).pop());
+        let root = root.map_or(table, |root| root.id);
+
+        turns.push((events.first().map(|(order, _)| *order), root));
+        by_root.entry(root).or_default().push_back((step, events));
+    }
+
+    turns.sort_unstable();
+    for (place, (_, root)) in steps.iter_mut().zip(turns) {
+        *place = by_root.get_mut(&root).and_then(VecDeque::pop_front).expect("each turn has a step");
+    }
 }
 
 /// Those of these sorted events that precede a violation.
