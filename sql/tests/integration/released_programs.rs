@@ -2,7 +2,7 @@
 
 use sql_types::Datum;
 
-use crate::support::{in_runtime, run, session, two_nodes};
+use crate::support::{CLOSED_GATE, in_runtime, run, session, two_nodes};
 
 /// Statements, and the value of the last one.
 const PROGRAMS: &[(&str, &str)] = &[
@@ -67,6 +67,38 @@ const PROGRAMS: &[(&str, &str)] = &[
          SELECT count(*)::text FROM jobs WHERE taken",
         "5",
     ),
+    (
+        "CREATE TYPE state AS ENUM ('active', 'closed'); CREATE TABLE accounts (id int, s varchar(10));
+         CREATE UNIQUE INDEX ON accounts (id) WHERE s = 'active'; ALTER TABLE accounts ALTER s TYPE state USING s::state;
+         INSERT INTO accounts VALUES (1, 'active'), (1, 'active') ON CONFLICT (id) WHERE s = 'active' DO NOTHING;
+         SELECT count(*)::text FROM accounts",
+        "1",
+    ),
+    (
+        "CREATE TABLE flags (s varchar(1) CHECK (s IN ('Y', 'N')), n smallint CHECK (n % 2 = 0)); INSERT INTO flags VALUES ('Y', 0);
+         ALTER TABLE flags ALTER s TYPE boolean USING s::boolean, ALTER n TYPE bigint;
+         INSERT INTO flags VALUES (false, 4000000000) RETURNING n::text",
+        "4000000000",
+    ),
+    (
+        "CREATE FUNCTION state_of(bigint) RETURNS state IMMUTABLE LANGUAGE sql RETURN 'active'::state;
+         CREATE CAST (bigint AS state) WITH FUNCTION state_of; CREATE TABLE coded (n bigint CHECK (n::state = 'active'));
+         ALTER TABLE coded ALTER n TYPE int; SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'coded_n_check'",
+        "CHECK ((state_of((n)::bigint) = 'active'::state))",
+    ),
+    (
+        "CREATE FUNCTION state_of(text) RETURNS state IMMUTABLE LANGUAGE sql RETURN 'active'::state;
+         CREATE CAST (text AS state) WITH FUNCTION state_of(text); CREATE TABLE worded (s text CHECK (s::state = 'active'));
+         ALTER TABLE worded ALTER s TYPE varchar(9); INSERT INTO worded VALUES ('any') RETURNING s",
+        "any",
+    ),
+    (
+        "CREATE TABLE owners (id int PRIMARY KEY); CREATE TABLE pets (owner int) PARTITION BY LIST (owner);
+         CREATE TABLE cats PARTITION OF pets (FOREIGN KEY (owner) REFERENCES owners ON DELETE RESTRICT) DEFAULT;
+         ALTER TABLE pets ADD FOREIGN KEY (owner) REFERENCES owners ON DELETE CASCADE;
+         INSERT INTO owners VALUES (1); INSERT INTO pets VALUES (1); DELETE FROM owners; SELECT count(*)::text FROM pets",
+        "0",
+    ),
 ];
 
 #[test]
@@ -110,5 +142,37 @@ fn a_temporary_table_has_history() {
 
         run(session, "TRUNCATE t").await.expect("truncated");
         assert_eq!(run(session, &reads[0].0).await.expect_err("the rows are gone").code, "55000");
+    });
+}
+
+#[test]
+fn a_cast_from_before_finalization_stays_a_call() {
+    in_runtime(async {
+        let nodes = two_nodes().await;
+        let session = &mut session(&nodes[0]).await;
+
+        CLOSED_GATE.set(Some((1, "telling a user-defined cast from a call of its function")));
+        let before = "CREATE TYPE size AS ENUM ('big', 'small');
+            CREATE FUNCTION big(bigint) RETURNS size IMMUTABLE LANGUAGE sql RETURN 'big'::size;
+            CREATE FUNCTION small(int) RETURNS size IMMUTABLE LANGUAGE sql RETURN 'small'::size;
+            CREATE CAST (bigint AS size) WITH FUNCTION big; CREATE CAST (int AS size) WITH FUNCTION small;
+            CREATE TABLE earlier (k int, n bigint CONSTRAINT is_big CHECK (n::size = 'big')) PARTITION BY LIST (k);
+            CREATE INDEX ON earlier ((n::size)); CREATE TABLE earlier_part (LIKE earlier INCLUDING ALL)";
+        run(session, before).await.expect(before);
+
+        CLOSED_GATE.set(None);
+        let after = "CREATE TABLE later (k int, n bigint CONSTRAINT is_big CHECK (n::size = 'big')) PARTITION BY LIST (k);
+            CREATE TABLE later_part (LIKE later INCLUDING ALL); CREATE INDEX ON later_part ((n::size));
+            CREATE INDEX ON later ((n::size));
+            ALTER TABLE earlier ATTACH PARTITION later_part DEFAULT; ALTER TABLE later ATTACH PARTITION earlier_part DEFAULT;
+            ALTER TABLE earlier ALTER n TYPE int; ALTER TABLE later ALTER n TYPE int; INSERT INTO earlier VALUES (1, 1)";
+        run(session, after).await.expect(after);
+
+        // A partition follows its parent.
+        assert_eq!(run(session, "INSERT INTO later VALUES (1, 1)").await.expect_err("it is small").code, "23514");
+        let keys = "SELECT string_agg(pg_get_indexdef(indexrelid, 1, true), ' ' ORDER BY indrelid) FROM pg_index
+            WHERE indexprs IS NOT NULL";
+        let expected = "big(n::bigint) small(n) small(n) big(n::bigint)";
+        assert_eq!(run(session, keys).await.expect(keys), [[Datum::from(expected)]]);
     });
 }

@@ -132,7 +132,8 @@ fn convert(tree: &mut Tree, id: NodeId, coercion: &Coercion, is_operand: bool, c
                     Callee::BuiltIn(FunctionEntry::by_oid(catalog, function).ok_or_else(|| missing("function"))?.name)
                 }
             };
-            wrap(tree, id, NodeKind::Call(Box::new(Call::new(callee, CallSyntax::Plain))), to);
+            let call = Call { is_cast: true, ..Call::new(callee, CallSyntax::Plain) };
+            wrap(tree, id, NodeKind::Call(Box::new(call)), to);
         }
         (None, Some(cast)) if !is_built_in_conversion(cast) => {
             wrap(tree, id, NodeKind::Cast, PgType::Text);

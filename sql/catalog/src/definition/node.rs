@@ -224,7 +224,7 @@ pub enum Subscript {
 }
 
 /// A call of a plain, aggregate or window function.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Call {
     /// The function.
     #[serde(rename = "callee")]
@@ -232,6 +232,10 @@ pub struct Call {
     /// How the call is written.
     #[serde(rename = "syntax")]
     pub syntax: CallSyntax,
+    /// The call applies a user-defined cast. A [`NodeKind::Cast`] stands above it if the cast is explicit. Stored from
+    /// cluster version 6.
+    #[serde(rename = "is_cast", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cast: bool,
     /// The name of each argument; empty if all are positional.
     #[serde(rename = "argument_names", default, skip_serializing_if = "Vec::is_empty")]
     pub argument_names: Vec<Option<String>>,
@@ -253,6 +257,28 @@ pub struct Call {
     /// `OVER`.
     #[serde(rename = "over", default, skip_serializing_if = "Option::is_none")]
     pub over: Option<WindowId>,
+}
+
+/// Ignores [`Call::is_cast`], which does not affect the result and which older definitions lack.
+impl PartialEq for Call {
+    fn eq(&self, other: &Call) -> bool {
+        let Call {
+            callee,
+            syntax,
+            is_cast: _,
+            argument_names,
+            is_variadic,
+            is_distinct,
+            order_by,
+            within_group,
+            filter,
+            over,
+        } = self;
+        (callee, syntax, argument_names) == (&other.callee, &other.syntax, &other.argument_names)
+            && (is_variadic, is_distinct, filter, over)
+                == (&other.is_variadic, &other.is_distinct, &other.filter, &other.over)
+            && (order_by, within_group) == (&other.order_by, &other.within_group)
+    }
 }
 
 /// The function of a [`Call`].
@@ -423,12 +449,20 @@ impl Frame {
     }
 }
 
+impl Node {
+    /// Whether it applies a user-defined cast to its only operand.
+    pub fn is_user_cast(&self) -> bool {
+        matches!(&self.kind, NodeKind::Call(call) if call.is_cast)
+    }
+}
+
 impl Call {
     /// A call with positional arguments and no further clauses.
     pub fn new(callee: Callee, syntax: CallSyntax) -> Call {
         Call {
             callee,
             syntax,
+            is_cast: false,
             argument_names: Vec::new(),
             is_variadic: false,
             is_distinct: false,

@@ -4,8 +4,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::node::{Node, NodeKind};
 use super::references::Reference;
-use super::tree::Definition;
+use super::tree::{Definition, Tree};
 
 /// A resolved tree, stored as a JSON object, or SQL text, stored as a JSON string.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +40,25 @@ impl StoredDefinition {
             let references = tree.references();
             references.contains(&Reference::OwnColumn(column_id)) || references.contains(&Reference::OwnRow)
         })
+    }
+
+    /// Whether it applies a user-defined cast.
+    pub fn has_user_cast(&self) -> bool {
+        self.resolved().is_some_and(|tree| tree.nodes.iter().any(Node::is_user_cast))
+    }
+
+    /// Turns its user-defined casts into plain calls, as cluster version 5 stores them. Returns whether there were any.
+    pub fn clear_cast_marks(&mut self) -> bool {
+        let Some(tree) = self.resolved().filter(|_| self.has_user_cast()) else { return false };
+
+        let mut tree = Tree::clone(tree);
+        for node in &mut tree.nodes {
+            if let NodeKind::Call(call) = &mut node.kind {
+                call.is_cast = false;
+            }
+        }
+        *self = StoredDefinition::Resolved(tree.into());
+        true
     }
 }
 

@@ -154,6 +154,7 @@ fn call(golden: &mut Golden) -> Call {
     let call = Call {
         callee: Callee::Routine(2),
         syntax: CallSyntax::Plain,
+        is_cast: false,
         argument_names: vec![None, Some("days".into())],
         is_variadic: true,
         is_distinct: true,
@@ -162,6 +163,7 @@ fn call(golden: &mut Golden) -> Call {
         filter: Some(NODE),
         over: Some(WINDOW),
     };
+    golden.json("Call.is_cast", Call { is_cast: true, ..Call::new(Callee::Routine(2), CallSyntax::Plain) });
     golden.json("Call", call)
 }
 

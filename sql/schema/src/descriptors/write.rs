@@ -45,6 +45,7 @@ impl Ddl<'_> {
         self.settle_not_null_names(&mut descriptor);
         self.clear_if_gated(&mut descriptor, version_5::ARRAY_DIMENSIONS, version_5::clear_array_dimensions);
         self.clear_if_gated(&mut descriptor, version_5::FIELD_NAMES, version_5::clear_field_names);
+        self.clear_if_gated(&mut descriptor, version_5::CAST_MARKS, version_5::clear_cast_marks);
 
         if matches!(&descriptor, Descriptor::Routine(routine) if routine.result.pg_type() == PgType::EventTrigger) {
             self.node.cluster.require(Feature::EVENT_TRIGGERS)?;

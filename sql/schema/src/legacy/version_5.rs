@@ -23,6 +23,7 @@ const NEWER_VALUES: Feature = Feature::v6("storing an infinite interval or this 
 const DEEP_JSONB: Feature = Feature::v6("jsonb of more than 127 levels in a stored definition");
 const NEW_ROLES: Feature = Feature::v6("using this predefined role");
 pub(crate) const FIELD_NAMES: Feature = Feature::v6("the declared field names of an aliased row");
+pub(crate) const CAST_MARKS: Feature = Feature::v6("telling a user-defined cast from a call of its function");
 
 /// Older nodes would drop the number. Until they are gone, it is not stored.
 pub(crate) const ARRAY_DIMENSIONS: Feature = Feature::v6("the declared dimensions of an array");
@@ -168,18 +169,27 @@ pub(crate) fn clear_array_dimensions(descriptor: &mut Descriptor) -> bool {
     }
 }
 
-/// Makes an object's queries show the aliases of a whole row, not its declared field names. Returns whether any did not.
-pub(crate) fn clear_field_names(descriptor: &mut Descriptor) -> bool {
-    let queries: Vec<&mut StoredDefinition> = match descriptor {
+/// Turns the user-defined casts in an object's definitions into plain calls. Returns whether there were any.
+pub(crate) fn clear_cast_marks(descriptor: &mut Descriptor) -> bool {
+    let clear =
+        |all: Vec<&mut StoredDefinition>| all.into_iter().fold(false, |found, one| found | one.clear_cast_marks());
+    clear(descriptor.expressions_mut()) | clear(queries_mut(descriptor))
+}
+
+fn queries_mut(descriptor: &mut Descriptor) -> Vec<&mut StoredDefinition> {
+    match descriptor {
         Descriptor::Table(table) => table.queries_mut().map(|view| &mut view.query).collect(),
         Descriptor::Routine(routine) => {
             routine.standard_body.iter_mut().flat_map(|body| &mut body.statements).collect()
         }
         _ => Vec::new(),
-    };
+    }
+}
 
+/// Makes an object's queries show the aliases of a whole row, not its declared field names. Returns whether any did not.
+pub(crate) fn clear_field_names(descriptor: &mut Descriptor) -> bool {
     let mut has_changed = false;
-    for query in queries {
+    for query in queries_mut(descriptor) {
         let Some(tree) = query.resolved().filter(|tree| tree.ranges.iter().any(|range| range.keeps_field_names)) else {
             continue;
         };

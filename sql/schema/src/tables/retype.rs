@@ -1,5 +1,9 @@
 //! The effect of ALTER COLUMN TYPE on the definitions that use the column.
 
+mod user_casts;
+
+use std::sync::Arc;
+
 use sql_bind::dml::default_of;
 use sql_bind::{Binder, Site};
 use sql_catalog::definition::{Constant, Definition, NodeKind, StoredDefinition, Tree};
@@ -65,16 +69,17 @@ fn check_dependent(
 
 /// Resolves the checks, statistics and index expressions that use the `changed` columns again, for their types in `new`.
 ///
-/// As in PostgreSQL, each is printed and parsed, so that operators and implicit casts are chosen anew.
+/// As in PostgreSQL, each is printed and parsed, so that operators and casts are chosen anew. Returns whether a check may
+/// now give another result for the same values.
 pub(crate) fn resolve_again(
     old: &TableDescriptor,
     new: &mut TableDescriptor,
     changed: &[u32],
     context: &Context,
-) -> Result<(), SqlError> {
+) -> Result<bool, SqlError> {
     let table = draft(new);
     let resolve = |stored: &mut StoredDefinition, site| {
-        let (definition, ty) = reparse(stored, old, site, context)
+        let (definition, ty) = user_casts::choose_again(stored, |stored| reparse(stored, old, site, context))
             .or_else(|error| reparse(&with_untyped_literals(stored, context), old, site, context).or(Err(error)))?;
         *stored = definition;
         Ok::<_, SqlError>(ty)
@@ -100,12 +105,25 @@ pub(crate) fn resolve_again(
             column.typmod = ty.typmod;
         }
     }
-    Ok(())
+
+    user_casts::follow_parents(new, changed, &context.catalog)?;
+    let mut checks = old.checks.iter().chain(&new.checks).map(|check| &check.expression);
+    Ok(checks.any(|stored| stored.has_user_cast() && uses_any(stored, changed)))
 }
 
-/// Adapts the default of a column that has its new type. Most need nothing, as they are stored without the cast to
-/// that type. One that cannot be adapted is left for the caller to refuse.
-pub(crate) fn convert_default(old: &TableDescriptor, column: &mut ColumnDescriptor, context: &Context) {
+/// Adapts the default or generation expression of a column that has its new type. Most need nothing, as they are stored
+/// without the cast to that type, unless it is user-defined. A default that cannot be adapted is left for the caller to refuse.
+pub(crate) fn convert_default(old: &Arc<Table>, column: &mut ColumnDescriptor, context: &Context) {
+    let assigned_again = |stored: Option<&StoredDefinition>, site| {
+        let value = user_casts::without_assignment_cast(stored?)?;
+        user_casts::choose_again(&value, |stored| reparse(stored, old, site, context)).ok()
+    };
+    if let Some((converted, _)) = assigned_again(column.default.as_ref(), Site::Default(column)) {
+        column.default = Some(converted);
+    } else if let Some((converted, _)) = assigned_again(column.generated.as_ref(), Site::Generated(old, column)) {
+        column.generated = Some(converted);
+    }
+
     if let Some(default) = &column.default
         && default_of(column, &context.catalog, &context.session).is_err()
         && let Ok((converted, _)) =

@@ -26,7 +26,7 @@ visit_fields! {
     Call {
         ids: [],
         nested: [callee],
-        plain: [syntax, argument_names, is_variadic, is_distinct, order_by, within_group, filter, over]
+        plain: [syntax, is_cast, argument_names, is_variadic, is_distinct, order_by, within_group, filter, over]
     }
     Range { ids: [], nested: [kind], plain: [alias, columns, column_aliases, keeps_field_names] }
     FunctionColumn { ids: [], nested: [field], plain: [call, is_defined] }

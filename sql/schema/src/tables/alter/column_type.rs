@@ -91,8 +91,8 @@ pub(super) async fn alter_types(
     }
 
     let changed = Vec::from_iter(mapping.conversions.iter().map(|conversion| conversion.column_id));
-    resolve_again(table, &mut builder.table, &changed, &context)?;
-    if crate::types::collation::follow_columns(&context, table, &mut builder.table)? {
+    let changes_checks = resolve_again(table, &mut builder.table, &changed, &context)?;
+    if crate::types::collation::follow_columns(&context, table, &mut builder.table)? || changes_checks {
         mapping.conversions.iter_mut().for_each(|conversion| conversion.needs_rewrite = true);
     }
     builder.verify()?;
