@@ -13,13 +13,13 @@ type Reparsed = Result<(StoredDefinition, Type), SqlError>;
 
 /// Resolves an expression again with `reparse`, and with it the functions of its user-defined casts.
 ///
-/// If a new type lacks such a cast, the old functions stay where they accept it. PostgreSQL would refuse the change or
+/// If a new type has no cast of its own, the old functions stay where they accept it. PostgreSQL would refuse the change or
 /// convert through text, but earlier releases keep them.
 pub(super) fn choose_again(stored: &StoredDefinition, reparse: impl Fn(&StoredDefinition) -> Reparsed) -> Reparsed {
     let Some(tree) = stored.resolved().filter(|_| stored.has_user_cast()) else { return reparse(stored) };
 
     match reparse(&with_explicit_casts(tree)) {
-        Ok(new) if count_casts(&new.0) >= count_casts(stored) => Ok(new),
+        Ok(new) if casts_through_text(&new.0) <= casts_through_text(stored) => Ok(new),
         other => reparse(stored).or(other),
     }
 }
@@ -96,10 +96,9 @@ fn with_explicit_casts(stored: &Tree) -> StoredDefinition {
     Definition::from(tree).into()
 }
 
-/// The user-defined casts at and below the root.
-fn count_casts(stored: &StoredDefinition) -> usize {
+/// Counts the casts between a string and another kind of type, which every type has.
+fn casts_through_text(stored: &StoredDefinition) -> usize {
     let Some(tree) = stored.resolved() else { return 0 };
-    let Root::Expression(root) = tree.root else { return 0 };
-    // Operands come before the nodes that use them.
-    tree.nodes[..=root.0].iter().filter(|node| node.is_user_cast()).count()
+    let casts = tree.nodes.iter().filter(|node| node.kind == NodeKind::Cast);
+    casts.filter(|cast| cast.ty.base.is_string() != tree[cast.args[0]].ty.base.is_string()).count()
 }
