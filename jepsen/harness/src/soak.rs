@@ -23,6 +23,7 @@ use clap::Args;
 use clock::Random;
 use futures::FutureExt;
 use futures::future::join_all;
+use jepsen_workloads::availability;
 use jepsen_workloads::client::run_anywhere;
 use jepsen_workloads::history::{Process, Recorder};
 use jepsen_workloads::workload::{self, Load, housekeeping, online_ddl, vectors};
@@ -106,6 +107,9 @@ impl Checks {
 
 async fn soak(arguments: &SoakArguments, seed: u64, directory: &Path, checks: &mut Checks) -> Result<()> {
     let mut cluster = Cluster::start(config(directory)?).await?;
+    // Created later, the probes would share a range with the load's last tables. A replica of that large range may still
+    // be waiting for its snapshot when the next fault strikes, which leaves no healthy majority.
+    availability::set_up(&ProcessDatabase::of(&cluster)).await?;
     run_anywhere(&ProcessDatabase::of(&cluster), &format!("CREATE DATABASE {DATABASE}")).await?;
     let database = ProcessDatabase { name: DATABASE, ..ProcessDatabase::of(&cluster) };
     let patient = ProcessDatabase { timeout: LONG_TIMEOUT, ..database.clone() };
