@@ -135,6 +135,12 @@ impl Table {
         self.position_of_id(self.region_column()?.id)
     }
 
+    /// Whether this is the region column, and calls no user function. If it is generated, lookups derive it from its inputs,
+    /// so each write of a row computes it again.
+    pub fn is_built_in_region(&self, position: usize) -> bool {
+        self.region_position() == Some(position) && self.columns[position].called_functions().next().is_none()
+    }
+
     /// Positions (in `columns`) of the columns of these IDs.
     pub fn positions_of_ids(&self, column_ids: &[u32]) -> Vec<usize> {
         column_ids.iter().filter_map(|id| self.position_of_id(*id)).collect()

@@ -157,26 +157,18 @@ impl BoundRules {
                 .any(|check| check.condition.has_side_effects())
     }
 
-    /// The positions of the generated columns that run user-defined code, and whose inputs an UPDATE cannot change.
-    /// As in PostgreSQL, they keep their values.
+    /// The positions of the generated columns whose inputs an UPDATE cannot change. As in PostgreSQL, they keep their values.
     pub fn unaffected_generated(&self) -> Vec<usize> {
         if self.command != Some(Command::Update) || self.may_set_all_columns() {
             return Vec::new();
         }
 
         let columns = &self.table.columns;
-        let mut positions = Vec::new();
-        for (position, value) in &self.generated {
-            let column = &columns[*position];
-            let mut runs_code = column.called_functions().next().is_some();
-            value.walk(&mut |part| runs_code |= matches!(part.op, Op::Routine(_) | Op::Constrain(_)));
-
-            let is_input = |at: &usize| column.generated.iter().any(|stored| stored.may_read(columns[*at].id));
-            if runs_code && !self.assigned.iter().any(is_input) {
-                positions.push(*position);
-            }
-        }
-        positions
+        let is_affected = |position: usize| {
+            let is_input = |at: &usize| columns[position].generated.iter().any(|own| own.may_read(columns[*at].id));
+            self.assigned.iter().any(is_input) || self.table.is_built_in_region(position)
+        };
+        self.generated.iter().map(|(position, _)| *position).filter(|position| !is_affected(*position)).collect()
     }
 
     /// Whether the table has a BEFORE UPDATE trigger for each row.

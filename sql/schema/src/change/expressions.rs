@@ -158,9 +158,8 @@ impl Analysis<'_> {
         }
 
         for (position, value) in &rules.generated {
-            let column = &target.columns[*position];
-            if !plan.mapping.copies_generated(&source, column) {
-                column.generated.iter().for_each(|generated| self.definition(generated));
+            if plan.mapping.generates(&source, target, *position) {
+                target.columns[*position].generated.iter().for_each(|generated| self.definition(generated));
                 self.expression(value, Usage::Value);
             }
         }

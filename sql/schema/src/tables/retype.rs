@@ -115,12 +115,15 @@ pub(crate) fn resolve_again(
 /// without the cast to that type, unless it is user-defined. A default that cannot be adapted is left for the caller to refuse.
 pub(crate) fn convert_default(old: &Arc<Table>, column: &mut ColumnDescriptor, context: &Context) {
     let assigned_again = |stored: Option<&StoredDefinition>, site| {
-        let value = user_casts::without_assignment_cast(stored?)?;
-        user_casts::choose_again(&value, |stored| reparse(stored, old, site, context)).ok()
+        let stored = stored?;
+        let value = user_casts::without_assignment_cast(stored);
+        let reparse = |stored: &StoredDefinition| reparse(stored, old, site, context);
+        let (new, _) = user_casts::choose_again(value.as_ref().unwrap_or(stored), reparse).ok()?;
+        (value.is_some() || user_casts::without_assignment_cast(&new).is_some()).then_some(new)
     };
-    if let Some((converted, _)) = assigned_again(column.default.as_ref(), Site::Default(column)) {
+    if let Some(converted) = assigned_again(column.default.as_ref(), Site::Default(column)) {
         column.default = Some(converted);
-    } else if let Some((converted, _)) = assigned_again(column.generated.as_ref(), Site::Generated(old, column)) {
+    } else if let Some(converted) = assigned_again(column.generated.as_ref(), Site::Generated(old, column)) {
         column.generated = Some(converted);
     }
 

@@ -28,6 +28,7 @@ pub(crate) struct RowMapping {
     #[serde(rename = "conversions")]
     pub conversions: Vec<Conversion>,
     /// New columns whose value is computed for each row, as they were added: a later subcommand may change the default.
+    /// Also generated columns with a new expression.
     #[serde(rename = "computed")]
     pub computed: Vec<ColumnDescriptor>,
 }
@@ -66,7 +67,8 @@ impl RowMapping {
 
     /// The bits of `pg_event_trigger_table_rewrite_reason()`: 2 for a new column's values, and 4 for a new type.
     pub fn reasons(&self) -> i32 {
-        2 * i32::from(!self.computed.is_empty()) + 4 * i32::from(self.conversions.iter().any(|own| own.needs_rewrite))
+        let converts = self.conversions.iter().any(|own| own.needs_rewrite && !self.computes(own.column_id));
+        2 * i32::from(!self.computed.is_empty()) + 4 * i32::from(converts)
     }
 
     pub fn conversion(&self, column_id: u32) -> Option<&Conversion> {
@@ -76,34 +78,31 @@ impl RowMapping {
     pub fn bind(&self, running: &Running, source: &Arc<Table>, target: &Arc<Table>) -> Result<RowMapper, SqlError> {
         let projection = Projection::from(self.bind_values(running.functions(), source, target)?);
         let is_requested = |check: &CheckDescriptor| !check.not_valid && self.changes_check(source, check);
-        let is_copied = |column: &ColumnDescriptor| self.copies(source, column);
+        let is_kept = |position: usize| !self.generates(source, target, position);
 
         let mut requested = None;
-        if target.checks.iter().any(is_requested)
-            || target.columns.iter().any(|column| column.generated.is_some() && !is_copied(column))
-        {
-            let rules = requested.insert(Rules::with_checks(target, running.functions(), is_requested)?);
-            rules.keep_generated(|position| is_copied(&target.columns[position]));
+        if target.checks.iter().any(is_requested) || !(0..target.columns.len()).all(is_kept) {
+            requested.insert(Rules::with_checks(target, running.functions(), is_requested)?).keep_generated(is_kept);
         }
 
         let owner = Actor::Owner(target).context(running)?.into_owned();
         let mut rules = Rules::with_checks(target, owner.functions(), |check| {
             !check.not_valid && !is_requested(check) && self.needs_rewrite() && uses_whole_row(&check.expression)
         })?;
-        rules.keep_generated(|position| {
-            let column = &target.columns[position];
-            !is_copied(column) || self.copies_generated(source, column)
-        });
+        rules.keep_generated(|_| true);
         Ok(RowMapper { projection, requested, rules, owner })
     }
 
-    /// Whether a generated column keeps its stored values. Its function may have been replaced since it computed them.
-    pub fn copies_generated(&self, source: &Table, column: &ColumnDescriptor) -> bool {
-        self.copies(source, column) && column.called_functions().next().is_some()
+    /// Whether a column gets its values from its generation expression. As in PostgreSQL, an existing one is copied or
+    /// converted like any column, since its expression may give other values by now.
+    pub fn generates(&self, source: &Table, target: &Table, position: usize) -> bool {
+        let column = &target.columns[position];
+        let is_new = source.column_by_id(column.id).is_none() || self.computes(column.id);
+        column.generated.is_some() && (is_new || target.is_built_in_region(position))
     }
 
-    fn copies(&self, source: &Table, column: &ColumnDescriptor) -> bool {
-        source.column_by_id(column.id).is_some() && self.conversion(column.id).is_none()
+    fn computes(&self, column_id: u32) -> bool {
+        self.computed.iter().any(|column| column.id == column_id)
     }
 
     /// Whether a check of the target was not valid before, or names a converted column.

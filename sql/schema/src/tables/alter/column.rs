@@ -159,6 +159,7 @@ pub(super) async fn set_expression(
             preserves_values: false,
             needs_rewrite: true,
         });
+        mapping.computed.push(changed.columns[position].clone());
         check_foreign_keys(ddl, &changed, mapping).await?;
     }
     Ok(changed)
