@@ -302,7 +302,7 @@ impl Node {
         let node_id = identity.node_id;
         config.transport.set_identity(identity.cluster_id(), NodeId(node_id));
         registry.set_own(node_id);
-        fence::until_clocks_agree(&config, &registry, node_id).await?;
+        fence::until_clocks_agree(&config, &registry).await?;
         store_check::begin_run(&config, &lineage, &identity, &registry, &join).await?;
         let store = open_store(&config, &wal, node_id, &registry, &router).await?;
         let as_local: Arc<dyn LocalRanges> = store.clone();

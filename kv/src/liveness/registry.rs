@@ -161,6 +161,14 @@ impl Registry {
         self.members.read().keys().copied().collect()
     }
 
+    /// The IDs of the other nodes that are not decommissioned, in order. Periodic calls go only to these.
+    pub(crate) fn peers(&self) -> Vec<u64> {
+        let own = *self.own.read();
+        let members = self.members.read();
+        let remaining = members.iter().filter(|(_, member)| member.membership != Membership::Decommissioned);
+        remaining.map(|(node, _)| *node).filter(|node| Some(*node) != own).collect()
+    }
+
     /// All known nodes, by ID.
     pub fn members(&self) -> Vec<Member> {
         self.members.read().values().cloned().collect()

@@ -131,8 +131,8 @@ async fn available_peers(node: &Shared) -> BTreeSet<u64> {
     if let Err(error) = node.read_records(CHECK_TIMEOUT_MS).await {
         tracing::debug!(%error, "failed to refresh node statuses for a quorum check");
     }
-    let mut peers = node.registry.nodes();
-    peers.retain(|peer| *peer != node.identity.node_id && node.registry.health(*peer) == NodeHealth::Live);
+    let mut peers = node.registry.peers();
+    peers.retain(|peer| node.registry.health(*peer) == NodeHealth::Live);
 
     let pings = peers.into_iter().map(|peer| async move {
         let answer = node.ask_node(peer, NodeRequestKind::Ping(Ping {}), Duration::from_millis(CHECK_TIMEOUT_MS)).await;

@@ -70,9 +70,9 @@ fn pause_after(in_a_row: u32) -> Duration {
 }
 
 /// Before a node starts whose clock was fenced in its former life: waits, and goes on once clocks agree.
-pub(super) async fn until_clocks_agree(config: &NodeConfig, registry: &Registry, own: u64) -> Result<(), NodeError> {
+pub(super) async fn until_clocks_agree(config: &NodeConfig, registry: &Registry) -> Result<(), NodeError> {
     let mut fencings = Fencings::load(&*config.engine.snapshot())?;
-    let readings = Readings { own, hlc: &config.hlc, transport: &*config.transport, registry };
+    let readings = Readings { hlc: &config.hlc, transport: &*config.transport, registry };
     while fencings.in_a_row > 0 {
         let (now_ns, pause) = (config.hlc.interval().latest_ns, pause_after(fencings.in_a_row));
         if now_ns.abs_diff(fencings.last_ns) > u64::try_from(FORGOTTEN_AFTER.as_nanos()).unwrap_or(u64::MAX) {
@@ -136,14 +136,12 @@ impl Shared {
     }
 
     fn readings(&self) -> Readings<'_> {
-        let (hlc, transport, registry) = (&self.hlc, &*self.transport, &*self.registry);
-        Readings { own: self.identity.node_id, hlc, transport, registry }
+        Readings { hlc: &self.hlc, transport: &*self.transport, registry: &self.registry }
     }
 }
 
 /// Whose clocks are compared, and how they are read.
 struct Readings<'a> {
-    own: u64,
     hlc: &'a Hlc,
     transport: &'a dyn Transport,
     registry: &'a Registry,
@@ -152,8 +150,8 @@ struct Readings<'a> {
 impl Readings<'_> {
     /// Reads the clocks of some others, or of all, once.
     async fn compare(&self, clocks: &mut PeerClocks) -> Option<ClockFault> {
-        // Whoever is known: which of them live, a wrong clock cannot tell.
-        let peers: Vec<u64> = self.registry.nodes().into_iter().filter(|node| *node != self.own).collect();
+        // Dead peers count too, because liveness depends on the clock under test.
+        let peers = self.registry.peers();
         let asked = clocks.next_asked(&peers);
         let comparisons = futures::future::join_all(asked.iter().map(|peer| self.compare_with(*peer))).await;
         for (peer, (comparison, skew)) in asked.iter().zip(comparisons) {

@@ -16,7 +16,7 @@ use crate::api::{
     BatchHeader, BatchRequest, BatchResponse, Increment, KvError, RequestKind, ResponseKind, Sender, WireError,
 };
 use crate::keys;
-use crate::liveness::NODE_ID_COUNTER;
+use crate::liveness::{Membership, NODE_ID_COUNTER};
 use crate::message::{
     ClockReading, Discover, Join, Joined, Known, Measure, Measured, MembershipSet, NodeAnswer, NodeAnswerKind,
     NodeRequest, NodeRequestKind, Pong,
@@ -206,9 +206,11 @@ impl Shared {
         }
     }
 
-    /// What this node knows of the cluster.
+    /// What this node knows of the cluster. Decommissioned nodes are left out, because a descriptor does not show that.
     pub(super) fn known(&self) -> Known {
-        let nodes = self.registry.members().into_iter().map(|member| member.descriptor).collect();
+        let members = self.registry.members().into_iter();
+        let remaining = members.filter(|member| member.membership != Membership::Decommissioned);
+        let nodes = remaining.map(|member| member.descriptor).collect();
         Known { first_range: self.router.first_range(), nodes, settings: self.registry.cluster().rows() }
     }
 

@@ -14,7 +14,7 @@ use super::upgrade::Upgrade;
 use crate::api::KvError;
 use crate::clock_error::clock_error;
 use crate::engine::WriteBatch;
-use crate::liveness::{self, NodeDescriptor, NodeStatus};
+use crate::liveness::{self, Membership, NodeDescriptor, NodeStatus};
 use crate::message::{Announce, NodeAnswer, NodeAnswerKind, NodeRequest, NodeRequestKind};
 use crate::store::Hints;
 
@@ -41,18 +41,17 @@ impl Shared {
     /// it was told to join: the whole cluster may have moved while it was away.
     pub(super) async fn announce(&self) {
         let others = self.join.iter().filter(|address| **address != self.descriptor.address);
-        self.announce_to(others.collect(), vec![self.identity.node_id]).await;
+        self.announce_to(others.collect(), Vec::new()).await;
     }
 
     /// The same to a few of them, and to the nodes that those newly tell of. While the heartbeats' range is unavailable, every node
     /// does this once an interval.
     async fn seek_others(&self, attempt: usize) {
         let addresses = Vec::from_iter(self.join.iter().filter(|address| **address != self.descriptor.address));
-        let mut passed = self.registry.nodes();
-        let others = Vec::from_iter(passed.iter().copied().filter(|node| *node != self.identity.node_id));
+        let mut passed = self.registry.peers();
 
         let turn = attempt + self.identity.node_id as usize;
-        let sought = in_turn(&others, turn);
+        let sought = in_turn(&passed, turn);
         passed.retain(|node| !sought.contains(node));
         self.announce_to(in_turn(&addresses, turn), passed).await;
     }
@@ -67,7 +66,7 @@ impl Shared {
             self.hear(answer).await;
         }
         loop {
-            let nodes: Vec<u64> = self.registry.nodes().into_iter().filter(|node| !told.contains(node)).collect();
+            let nodes: Vec<u64> = self.registry.peers().into_iter().filter(|node| !told.contains(node)).collect();
             if nodes.is_empty() {
                 return;
             }
@@ -96,6 +95,7 @@ impl Shared {
             self.transport.set_address(NodeId(node.node_id), node.address);
             self.store.changed.notify_one();
         }
+        self.relay.retain_members(|node| self.registry.membership(node.0) != Membership::Decommissioned);
         Upgrade(self).persist_versions().await
     }
 

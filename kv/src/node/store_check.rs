@@ -81,8 +81,7 @@ async fn exchange_marks(shared: &Shared) -> std::convert::Infallible {
     let mut due: Vec<u64> = Vec::new();
     loop {
         if due.is_empty() {
-            due = shared.registry.nodes();
-            due.retain(|node| *node != shared.identity.node_id);
+            due = shared.registry.peers();
         }
         let asked = due.split_off(due.len().saturating_sub(PEERS_PER_INTERVAL));
         futures::future::join_all(asked.into_iter().map(|peer| lineage.exchange_marks(peer))).await;

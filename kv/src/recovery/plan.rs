@@ -17,7 +17,7 @@ pub struct Survey {
     /// Whose it is.
     #[prost(message, required, tag = "1")]
     pub identity: StoreIdentity,
-    /// The nodes that it has heard of.
+    /// The nodes that it has heard of, apart from decommissioned ones.
     #[prost(uint64, repeated, tag = "2")]
     pub known_nodes: Vec<u64>,
     /// Its replicas that have data.

@@ -397,13 +397,8 @@ impl Router {
 
     /// Asks everyone known where the first range is.
     pub(super) async fn discover_first_range(&self, state: &RequestState) {
-        let own = self.transport.node_id().0;
-        let nodes: Vec<u64> = self
-            .registry
-            .nodes()
-            .into_iter()
-            .filter(|node| *node != own && !self.registry.regions.is_lost(*node))
-            .collect();
+        let mut nodes = self.registry.peers();
+        nodes.retain(|node| !self.registry.regions.is_lost(*node));
         let ask = NodeRequest::encode_kind(NodeRequestKind::Discover(Discover { only_first_range: true }));
         let timeout = state.remaining().min(Duration::from_secs(1));
         let calls = nodes.into_iter().map(|node| self.discover_from(node, ask.clone(), timeout));

@@ -69,6 +69,11 @@ impl RelayTransport {
         Arc::new(RelayTransport { peers: Arc::new(Peers::new(direct)), tasks })
     }
 
+    /// Removes the nodes that have left the cluster. They are no longer asked to relay, and their links are not checked.
+    pub fn retain_members(&self, is_member: impl Fn(NodeId) -> bool) {
+        self.peers.links().iter().filter(|link| !is_member(link.peer)).for_each(|link| self.peers.remove(link.peer));
+    }
+
     /// The links that are down and bypassed, ordered by peer.
     pub fn relayed_links(&self) -> Vec<RelayedLink> {
         let relayed = |link: &Arc<Link>| Some(RelayedLink { peer: link.peer, relay: link.reported_relay()? });

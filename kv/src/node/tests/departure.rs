@@ -1,8 +1,10 @@
 //! Nodes that are drained and decommissioned.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::cluster::{Cluster, row, simulate};
+use super::cluster::{Cluster, pass, row, simulate};
 use crate::liveness::Membership;
 use crate::node::drain;
 
@@ -79,6 +81,49 @@ fn a_decommissioned_node_has_nothing_left_and_ends() {
         assert!(cluster.node(2).store().all().is_empty());
         cluster.kill(2).await;
         cluster.check_replica_equality().await;
+    });
+}
+
+/// Where a new node has taken over its address, each call would cost a TLS handshake.
+#[test]
+fn a_decommissioned_node_is_not_called() {
+    simulate(310, async {
+        let mut cluster = filled(310, 5).await;
+        cluster.decommissioned(1, 5).await;
+        pass(30).await;
+
+        let calls = Arc::new(AtomicU64::new(0));
+        let counter = calls.clone();
+        cluster.network.observe(Arc::new(move |passage| {
+            counter.fetch_add(u64::from(passage.to.0 == 5 && !passage.is_answer), Ordering::Relaxed);
+        }));
+        // The others look for a relay to the node that is down.
+        cluster.kill(4).await;
+        pass(10).await;
+        cluster.start(4).await;
+        pass(10).await;
+        assert_eq!(calls.load(Ordering::Relaxed), 0);
+    });
+}
+
+/// Counted as silent witnesses, they would outvote the peers that disagree.
+#[test]
+fn decommissioned_nodes_do_not_protect_a_wrong_clock() {
+    simulate(311, async {
+        let mut cluster = filled(311, 5).await;
+        for node in [4, 5] {
+            cluster.decommissioned(1, node).await;
+            cluster.kill(node).await;
+        }
+        pass(5).await;
+
+        cluster.skew(2, -60);
+        let fenced = tokio::time::timeout(Duration::from_secs(5), cluster.node(2).fenced()).await;
+        fenced.expect("clock_fencing: a node with a wrong clock goes on");
+
+        cluster.kill(2).await;
+        let started = tokio::time::timeout(Duration::from_secs(20), cluster.starting(2).1).await;
+        assert!(started.is_err(), "it serves again with the same clock");
     });
 }
 
